@@ -365,6 +365,9 @@ pub struct Survey {
     /// absent: unknown
     #[prost(message, optional, tag = "45")]
     pub format: ::core::option::Option<FormatStatus>,
+    /// whether new messages are encrypted at rest; absent: unknown
+    #[prost(bool, optional, tag = "46")]
+    pub encrypts: ::core::option::Option<bool>,
     /// the ids of their backups
     #[prost(string, repeated, tag = "60")]
     pub unfinished_restores: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
@@ -515,6 +518,13 @@ pub struct FinalizeBlocker {
     /// absent: the member is unreachable
     #[prost(uint32, optional, tag = "3")]
     pub supported_level: ::core::option::Option<u32>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcceptTimeRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AcceptTimeResponse {
+    #[prost(uint64, repeated, tag = "1")]
+    pub unreachable_nodes: ::prost::alloc::vec::Vec<u64>,
 }
 /// Gracefully shuts down the node that receives the request.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -1108,6 +1118,30 @@ pub mod admin_client {
                 .insert(GrpcMethod::new("hikyaku.admin.v1.Admin", "Finalize"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn accept_time(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AcceptTimeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AcceptTimeResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.admin.v1.Admin/AcceptTime",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.admin.v1.Admin", "AcceptTime"));
+            self.inner.unary(req, path, codec).await
+        }
         pub async fn found(
             &mut self,
             request: impl tonic::IntoRequest<super::FoundRequest>,
@@ -1538,6 +1572,13 @@ pub mod admin_server {
             tonic::Response<super::FinalizeResponse>,
             tonic::Status,
         >;
+        async fn accept_time(
+            &self,
+            request: tonic::Request<super::AcceptTimeRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AcceptTimeResponse>,
+            tonic::Status,
+        >;
         async fn found(
             &self,
             request: tonic::Request<super::FoundRequest>,
@@ -1874,6 +1915,49 @@ pub mod admin_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = FinalizeSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.admin.v1.Admin/AcceptTime" => {
+                    #[allow(non_camel_case_types)]
+                    struct AcceptTimeSvc<T: Admin>(pub Arc<T>);
+                    impl<T: Admin> tonic::server::UnaryService<super::AcceptTimeRequest>
+                    for AcceptTimeSvc<T> {
+                        type Response = super::AcceptTimeResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AcceptTimeRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Admin>::accept_time(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AcceptTimeSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

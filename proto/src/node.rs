@@ -779,6 +779,9 @@ pub struct WatchRequest {
     /// the highest format level that the asking node knows; 0: it does not say
     #[prost(uint32, tag = "7")]
     pub known_formats: u32,
+    /// whether an operator accepts a step of the wall clocks that the node's leaders hold
+    #[prost(bool, tag = "8")]
+    pub accept_time: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WatchResponse {

@@ -14,6 +14,7 @@ macro_rules! admin_operations {
             SetNodeState: set_node_state(SetNodeStateRequest) -> SetNodeStateResponse, ManageCluster, Change, [], cluster::set_node_state;
             SetReplication: set_replication(SetReplicationRequest) -> SetReplicationResponse, ManageCluster, Change, [], cluster::set_replication;
             Finalize: finalize(FinalizeRequest) -> FinalizeResponse, ManageCluster, Once, [], cluster::finalize;
+            AcceptTime: accept_time(AcceptTimeRequest) -> AcceptTimeResponse, ManageCluster, Change, [], cluster::accept_time;
             Bootstrap: found(FoundRequest) -> FoundResponse, ManageCluster, Once, [], cluster::bootstrap;
             Recover: recover(RecoverRequest) -> RecoverResponse, ManageCluster, Once, [], cluster::recover;
             Stop: stop(StopRequest) -> StopReport, ManageCluster, Once, [], cluster::stop;

@@ -128,6 +128,19 @@ const RUNBOOKS = [
     ],
   },
   {
+    signs: ["time_uncertain"],
+    manual: "formats.md#time",
+    steps: [
+      "Compare the clocks of the nodes with a reliable one, and start any nodes that are down.",
+      "Correct wrong clocks before the cluster accepts them. If they are right, run `hikyaku cluster accept-time`.",
+    ],
+  },
+  {
+    signs: ["encryption_pending"],
+    manual: "encryption.md#enable-it",
+    steps: ["Start the named nodes with this release, or decommission them. Queues can be created from then on."],
+  },
+  {
     signs: ["policy_mistake"],
     manual: "access.md#policy-validation",
     steps: [

@@ -18,6 +18,7 @@ pub fn survey(answered_by: u64, survey: &ClusterStatus) -> wire::Survey {
         current: survey.current,
         unfinished_restores: survey.unfinished_restores.clone(),
         conditions: survey.conditions.iter().map(condition).collect(),
+        encrypts: (survey.current || survey.encrypts).then_some(survey.encrypts),
         format: survey.current.then_some(wire::FormatStatus {
             level: survey.format_level.0,
             supported: FormatLevel::LATEST.0,

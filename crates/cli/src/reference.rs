@@ -75,6 +75,11 @@ const EXAMPLES: &[(&str, &str, &str)] = &[
     ),
     ("cluster finalize", CLUSTER, "hikyaku cluster finalize"),
     (
+        "cluster accept-time",
+        CLUSTER,
+        "hikyaku cluster accept-time",
+    ),
+    (
         "cluster bootstrap",
         "skip=\"only for nodes that wait for a lost peer\"",
         "hikyaku cluster bootstrap --force",

@@ -15,7 +15,11 @@
 //!
 //! The time of day is log time plus an offset, which follows the median of the voters' wall clocks. Followers
 //! hear it from the leader. It is written into messages and dates for people to read. Only delays over 900 s,
-//! ticks and the age of histories depend on it.
+//! ticks and the age of histories depend on it. `day_offset` decides when it moves.
+
+mod day_offset;
+
+pub use day_offset::TimeDoubt;
 
 use std::cmp::min_by_key;
 use std::collections::BTreeMap;
@@ -26,6 +30,7 @@ use hikyaku_queue::LATEST_LOG_TIME;
 use hikyaku_raft::{DatedTime, FollowerClock, GroupClock};
 
 use crate::ports::Clock;
+use day_offset::{DayOffset, WallClocks};
 
 /// How far a replica's estimate may be ahead of a log time that it hears, since clocks run at different
 /// rates, in microseconds.
@@ -76,8 +81,11 @@ struct State {
     leader_at: Option<Duration>,
     /// The last answers of other replicas, by node.
     others: BTreeMap<u64, Other>,
-    /// The time of day minus log time, in milliseconds.
-    day_offset_ms: Option<i64>,
+    /// The number of voters when this replica was last elected.
+    voters: usize,
+    day_offset: DayOffset,
+    /// The offset of this machine's own wall clock, for dates on a follower that has heard none.
+    own_offset_ms: Option<i64>,
 }
 
 /// The clocks of another replica, and the elapsed time when they were read.
@@ -91,6 +99,15 @@ struct Other {
 }
 
 impl Other {
+    /// An earlier release reports the note in its volume instead, which is older than its estimate.
+    fn confirmed_offset_ms(&self) -> Option<i64> {
+        let age_us = self
+            .estimate?
+            .time_us
+            .abs_diff(self.noted.time_ms.saturating_mul(1_000));
+        (age_us <= AGREED_US).then(|| offset_of(self.noted))?
+    }
+
     fn wall_ms_at(&self, now: Duration) -> u64 {
         self.wall_ms
             .saturating_add(millis(now.saturating_sub(self.at)))
@@ -148,12 +165,19 @@ impl LogClock {
             .max(applied_us);
         state.known = Some(Point { time_us, at: now });
         state.leading = true;
+        // A replica that was restarted during a held step must go on holding it.
+        if state.day_offset.confirmed_ms().is_none()
+            && let Some(offset_ms) = state.others.values().find_map(Other::confirmed_offset_ms)
+        {
+            state.day_offset.confirm(offset_ms);
+        }
     }
 
     /// Whether [`LogClock::lead`] has what it needs: a log time that was heard, or the answers of all
-    /// `others` voters.
+    /// `others` voters. Their number is kept, to tell a majority of the wall clocks.
     pub fn is_ready_to_lead(&self, others: usize) -> bool {
-        let state = self.lock();
+        let mut state = self.lock();
+        state.voters = others + 1;
         let mut answered = state.others.values();
         state.known.is_some()
             || state.others.len() >= others
@@ -166,6 +190,10 @@ impl LogClock {
         if state.leading {
             state.leading = false;
             state.leader_at = Some(self.clock.elapsed());
+            if let Some(offset_ms) = state.day_offset.confirmed_ms() {
+                // A step is held anew in a later term.
+                state.day_offset.confirm(offset_ms);
+            }
             // A wrong clock may be corrected while this replica does not read it, and must not count in a later term.
             let (now, median_ms) = (self.clock.elapsed(), self.median_wall_ms(&state));
             state
@@ -191,18 +219,55 @@ impl LogClock {
     /// has moved away by more than [`DAY_TOLERANCE_MS`]. A follower has it from the leader.
     pub fn day_offset_ms(&self) -> i64 {
         let mut state = self.lock();
-        if let Some(held) = state.day_offset_ms.filter(|_| !state.leading) {
-            return held;
+        if !state.leading
+            && let Some(offset_ms) = state.day_offset.current_ms().or(state.own_offset_ms)
+        {
+            return offset_ms;
         }
         let now = self.clock.elapsed();
-        let Some(known) = state.known else {
+        match self.wall_clocks(&state, now) {
+            Some(clocks) if state.leading => state.day_offset.follow(clocks, now),
+            Some(clocks) => *state.own_offset_ms.insert(clocks.median_ms),
+            None => 0,
+        }
+    }
+
+    /// How much later than on this leader the time of day may be, in milliseconds: 0 once a majority of the wall clocks
+    /// has agreed. A deadline that is set this much later does not come early.
+    pub fn day_margin_ms(&self) -> u64 {
+        if self.lock().day_offset.confirmed_ms().is_some() {
             return 0;
-        };
-        let median_ms = self.median_wall_ms(&state).cast_signed();
-        let exact = median_ms - (known.extended_to(now) / 1_000).cast_signed();
-        let held = state.day_offset_ms;
-        let held = held.filter(|held| held.abs_diff(exact) <= DAY_TOLERANCE_MS);
-        *state.day_offset_ms.insert(held.unwrap_or(exact))
+        }
+        let margin = self.with_day_offset(|offset, clocks, _| match offset.confirmed_ms() {
+            Some(_) => 0,
+            None => clocks.latest_ms.abs_diff(clocks.median_ms),
+        });
+        margin.unwrap_or(0)
+    }
+
+    /// Why the time of day may be wrong; `None` on a follower.
+    pub fn doubt(&self) -> Option<TimeDoubt> {
+        self.with_day_offset(|offset, clocks, now| offset.doubt(clocks, now))?
+    }
+
+    /// Sets the time of day to the median of the wall clocks, if this replica leads.
+    pub fn accept_wall_clocks(&self) {
+        self.with_day_offset(|offset, clocks, now| {
+            if offset.doubt(clocks, now).is_some() {
+                offset.confirm(clocks.median_ms);
+            }
+        });
+    }
+
+    /// Updates a leader's offset, and passes it on with the wall clocks and the elapsed time.
+    fn with_day_offset<T>(
+        &self,
+        then: impl FnOnce(&mut DayOffset, WallClocks, Duration) -> T,
+    ) -> Option<T> {
+        let (mut state, now) = (self.lock(), self.clock.elapsed());
+        let clocks = self.wall_clocks(&state, now).filter(|_| state.leading)?;
+        state.day_offset.follow(clocks, now);
+        Some(then(&mut state.day_offset, clocks, now))
     }
 
     /// The time of day at log time `time_ms`, in milliseconds since the epoch.
@@ -241,14 +306,29 @@ impl LogClock {
 
     fn median_wall_ms(&self, state: &State) -> u64 {
         let now = self.clock.elapsed();
+        state.median(&self.sorted_walls_ms(state, now), now)
+    }
+
+    fn sorted_walls_ms(&self, state: &State, now: Duration) -> Vec<u64> {
         let others = state.others.values().map(|other| other.wall_ms_at(now));
-        let mut walls: Vec<u64> = others.chain([self.clock.wall_ms()]).collect();
-        let (lower, upper) = (lower_median(&mut walls), walls[walls.len() / 2]);
-        // Either of two clocks may be the wrong one, so the group's time of day breaks the tie.
-        let day_ms = state.previous_day_ms(now);
-        let median = min_by_key(lower, upper, |wall_ms| wall_ms.abs_diff(day_ms));
+        let walls = others.chain([self.clock.wall_ms()]);
         // Wall clocks that show more than an entry can carry must not stop the leader.
-        median.min(LATEST_LOG_TIME)
+        let mut walls: Vec<u64> = walls.map(|wall_ms| wall_ms.min(LATEST_LOG_TIME)).collect();
+        walls.sort_unstable();
+        walls
+    }
+
+    /// `None` without a log time.
+    fn wall_clocks(&self, state: &State, now: Duration) -> Option<WallClocks> {
+        let time_ms = (state.known?.extended_to(now) / 1_000).cast_signed();
+        let offset = |wall_ms: u64| wall_ms.cast_signed() - time_ms;
+        let walls = self.sorted_walls_ms(state, now);
+        let majority = (state.voters.max(walls.len()) / 2 + 1).min(walls.len());
+        Some(WallClocks {
+            median_ms: offset(state.median(&walls, now)),
+            earliest_ms: offset(walls[walls.len() - majority]),
+            latest_ms: offset(walls[majority - 1]),
+        })
     }
 
     /// Log time with the time of day, as far as they are known.
@@ -284,6 +364,14 @@ impl LogClock {
 }
 
 impl State {
+    /// The median of sorted wall clocks.
+    fn median(&self, walls: &[u64], now: Duration) -> u64 {
+        let (lower, upper) = (walls[(walls.len() - 1) / 2], walls[walls.len() / 2]);
+        // Either of two clocks may be the wrong one, so the group's time of day breaks the tie.
+        let day_ms = self.previous_day_ms(now);
+        min_by_key(lower, upper, |wall_ms| wall_ms.abs_diff(day_ms))
+    }
+
     /// The time of day that follows from log time and the current offset, or else the noted one. Without a log time it
     /// is that of the note, which may be old or 0.
     fn previous_day_ms(&self, now: Duration) -> u64 {
@@ -291,7 +379,7 @@ impl State {
             return self.noted.day_ms;
         };
         let noted_offset_ms = self.noted.day_ms.cast_signed() - self.noted.time_ms.cast_signed();
-        let offset_ms = self.day_offset_ms.unwrap_or(noted_offset_ms);
+        let offset_ms = self.day_offset.current_ms().unwrap_or(noted_offset_ms);
         (known.extended_to(now) / 1_000).saturating_add_signed(offset_ms)
     }
 
@@ -329,6 +417,11 @@ impl State {
     }
 }
 
+/// The time of day minus log time; `None` if the time of day is not known.
+fn offset_of(time: DatedTime) -> Option<i64> {
+    (time.day_ms > 0).then(|| time.day_ms.cast_signed() - time.time_ms.cast_signed())
+}
+
 /// The median; of an even number of values, the lower one of the two in the middle.
 fn lower_median(values: &mut [u64]) -> u64 {
     values.sort_unstable();
@@ -346,12 +439,15 @@ fn micros(duration: Duration) -> u64 {
 
 impl GroupClock for LogClock {
     fn leader_time(&self) -> DatedTime {
-        let leading = self.lock().leading;
-        if leading {
-            self.dated_time()
-        } else {
-            DatedTime::default()
+        if !self.lock().leading {
+            return DatedTime::default();
         }
+        let mut time = self.dated_time();
+        if self.lock().day_offset.confirmed_ms().is_none() {
+            // Followers take what they hear as confirmed.
+            time.day_ms = 0;
+        }
+        time
     }
 
     fn heard_leader(&self, term: u64, time: DatedTime) {
@@ -360,9 +456,8 @@ impl GroupClock for LogClock {
         if !state.leading && time.time_ms <= LATEST_LOG_TIME {
             self.hear(&mut state, term, time.time_ms);
             state.leader_at = Some(self.clock.elapsed());
-            if time.day_ms > 0 {
-                let offset_ms = time.day_ms.cast_signed() - time.time_ms.cast_signed();
-                state.day_offset_ms = Some(offset_ms);
+            if let Some(offset_ms) = offset_of(time) {
+                state.day_offset.confirm(offset_ms);
             }
         }
     }
@@ -372,7 +467,13 @@ impl GroupClock for LogClock {
     }
 
     fn noted_time(&self) -> DatedTime {
-        self.lock().noted
+        let state = self.lock();
+        let Some((known, offset_ms)) = state.known.zip(state.day_offset.confirmed_ms()) else {
+            return state.noted;
+        };
+        let time_ms = known.extended_to(self.clock.elapsed()) / 1_000;
+        let day_ms = time_ms.saturating_add_signed(offset_ms);
+        DatedTime { time_ms, day_ms }
     }
 
     fn heard_follower(&self, node: u64, clock: FollowerClock) {

@@ -25,6 +25,8 @@ pub struct Cluster {
     pub format_level: Option<u32>,
     /// Whether `hikyaku cluster finalize` would raise the format level.
     pub finalize_pending: Option<bool>,
+    /// Whether new messages are encrypted at rest.
+    pub encrypts: Option<bool>,
     /// Its nodes, except decommissioned ones.
     pub nodes: Vec<ClusterNode>,
 }

@@ -70,6 +70,15 @@ pub(super) async fn finalize(
     Ok(responses::finalization(result))
 }
 
+pub(super) async fn accept_time(
+    call: &mut Call<'_>,
+    _: wire::AcceptTimeRequest,
+) -> Result<wire::AcceptTimeResponse, Status> {
+    call.audit.begin(AuditRule::Always).await?;
+    let unreachable_nodes = call.service.node()?.accept_time().await;
+    Ok(wire::AcceptTimeResponse { unreachable_nodes })
+}
+
 pub(super) async fn bootstrap(
     call: &Call<'_>,
     _: wire::FoundRequest,

@@ -43,6 +43,8 @@ pub fn is_symptom(condition: &wire::Condition, node_down: bool, quorum_lost: boo
         | Kind::PolicyMistake
         | Kind::CertificateMismatch
         | Kind::IssuerUnreachable
+        | Kind::TimeUncertain
+        | Kind::EncryptionPending
         | Kind::KeyMissing
         | Kind::KeyServiceUnreachable
         | Kind::MemoryExhausted => false,

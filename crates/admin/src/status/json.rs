@@ -14,6 +14,7 @@ pub fn cluster(survey: &wire::Survey, problems: &[String]) -> serde_json::Value 
         "current": survey.current,
         "replication": survey.replication,
         "format_level": survey.format.map(|it| it.level),
+        "encrypts": survey.encrypts,
         "finalize_pending": survey.format.map(|it| it.level < it.supported),
         "nodes": survey.nodes.iter().filter(|it| is_member(it)).count(),
         "groups": survey.groups.len(),

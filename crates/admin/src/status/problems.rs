@@ -250,6 +250,7 @@ mod tests {
             current: true,
             conditions: Vec::new(),
             format: None,
+            encrypts: None,
             unfinished_restores: Vec::new(),
             nodes: (1..=3).map(|it| node(it, NodeState::Active)).collect(),
             groups: vec![group(0, &[1, 2, 3]), group(1, &[2, 3, 1])],

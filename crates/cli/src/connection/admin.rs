@@ -238,6 +238,12 @@ impl Connection {
         self.call(Client::finalize, request).await
     }
 
+    /// Accepts a step of the wall clocks. Returns the nodes that could not be told.
+    pub async fn accept_time(&mut self) -> anyhow::Result<Vec<u64>> {
+        let response = self.call(Client::accept_time, wire::AcceptTimeRequest {});
+        Ok(response.await?.unreachable_nodes)
+    }
+
     /// Sets the number of replicas of each group.
     pub async fn set_replication(&mut self, replication: u32) -> anyhow::Result<()> {
         let request = wire::SetReplicationRequest { replication };

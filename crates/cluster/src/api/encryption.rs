@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
 use hikyaku_metadata::{
-    AddDataKey, EnableEncryption, EncryptionError, Feature, FormatLevel, Reseal, SealedSecret,
-    TenantId, TenantRecord, TypedCommand, WrappedKey, Wrapper,
+    AddDataKey, EnableEncryption, EncryptionError, Feature, Reseal, SealedSecret, TenantId,
+    TenantRecord, TypedCommand, WrappedKey, Wrapper,
 };
 
 use crate::encryption::error::KeyError;
@@ -135,14 +135,6 @@ impl Node {
                 wrapping.service.is_some()
                     || Some(&it.wrapped.wrapper) != current.map(Wrapper::Sealing).as_ref()
             })
-    }
-
-    /// Delays the first queue of a new cluster until it is decided whether that encrypts.
-    pub(super) async fn wait_for_bootstrap(&self) {
-        if self.wrapping_keys().encrypts_new_cluster() {
-            self.wait_for_level(FormatLevel(FormatLevel::FIRST.0 + 1))
-                .await;
-        }
     }
 
     async fn rewrap_data_keys(

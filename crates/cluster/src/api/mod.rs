@@ -1,5 +1,6 @@
 //! The methods of [`Node`](crate::Node) that the gateway and the admin port call.
 
+mod accept_time;
 mod background;
 pub mod backup;
 mod conditional;

@@ -106,7 +106,6 @@ impl Node {
     ) -> Result<QueueId, ControlError<CreateQueueError>> {
         let supported = self.check_level(&queue.attributes).await;
         supported.map_err(|error| ControlError::Refused(error.into()))?;
-        self.wait_for_bootstrap().await;
         let is_exact = self.catalogue().formats().supports(Feature::TenantLimits);
         let created = match limit.filter(|_| is_exact) {
             Some(limit) => {

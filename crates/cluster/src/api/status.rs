@@ -37,6 +37,8 @@ pub struct ClusterStatus {
     pub current: bool,
     /// The format level. It may be too low unless `current` is set.
     pub format_level: FormatLevel,
+    /// Whether new messages are encrypted. It may be outdated unless `current` is set.
+    pub encrypts: bool,
     /// The cluster and its nodes.
     pub cluster: ClusterRecord,
     /// Every group with its replicas, the metadata's first. Replicas that their node found to be old copies
@@ -141,6 +143,7 @@ impl Node {
         Some(ClusterStatus {
             current,
             format_level: self.catalogue().formats(),
+            encrypts: self.catalogue().activation().is_some(),
             cluster,
             groups,
             conditions: self.merge_conditions(&answers),

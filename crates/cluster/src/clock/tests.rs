@@ -1,3 +1,4 @@
+use super::day_offset::{STEP_HOLD, STEP_MS_MAX};
 use super::*;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -115,13 +116,99 @@ fn a_jump_of_the_wall_clock_moves_the_time_of_day_alone() {
     let (hands, clock) = clock_at(YEAR_MS);
     clock.lead(0);
     assert_eq!(clock.time_of_day_ms(YEAR_MS), YEAR_MS);
-    hands.set_ahead(HOUR_MS);
+    hands.set_ahead(STEP_MS_MAX);
     hands.pass(1_000);
     assert_eq!(clock.now_ms(), Some(YEAR_MS + 1_000));
     assert_eq!(
         clock.time_of_day_ms(YEAR_MS + 1_000),
-        YEAR_MS + HOUR_MS + 1_000
+        YEAR_MS + STEP_MS_MAX + 1_000
     );
+}
+
+#[test]
+fn a_large_step_is_held_until_it_has_lasted_or_is_accepted() {
+    for step_ms in [HOUR_MS.cast_signed(), -HOUR_MS.cast_signed()] {
+        for is_accepted in [false, true] {
+            let (hands, clock) = clock_at(YEAR_MS);
+            clock.lead(0);
+            assert_eq!((clock.day_offset_ms(), clock.doubt()), (0, None));
+            // A step that was undone does not shorten the hold of the next.
+            for by_ms in [step_ms, -step_ms, step_ms] {
+                hands.set_ahead(by_ms.cast_unsigned());
+                assert_eq!(clock.day_offset_ms(), 0);
+                hands.pass(millis(STEP_HOLD) - 1);
+            }
+            let doubt = TimeDoubt::HeldStep {
+                by_ms: step_ms,
+                accepted_in: Duration::from_millis(1),
+            };
+            assert_eq!((clock.day_offset_ms(), clock.doubt()), (0, Some(doubt)));
+            match is_accepted {
+                true => clock.accept_wall_clocks(),
+                false => hands.pass(1),
+            }
+            assert_eq!((clock.day_offset_ms(), clock.doubt()), (step_ms, None));
+        }
+    }
+}
+
+#[test]
+fn a_restarted_leader_holds_the_step_that_its_followers_hold() {
+    let (_, other) = clock_at(YEAR_MS + HOUR_MS);
+    let time = DatedTime {
+        time_ms: 20_000,
+        day_ms: YEAR_MS,
+    };
+    other.heard_leader(1, time);
+    let stale_note = DatedTime {
+        time_ms: 10_000,
+        day_ms: HOUR_MS,
+    };
+    for (noted, day_ms) in [
+        (other.noted_time(), YEAR_MS),
+        (stale_note, YEAR_MS + HOUR_MS),
+    ] {
+        let (_, clock) = clock_at(YEAR_MS + HOUR_MS);
+        let response = FollowerClock {
+            noted,
+            ..follower(YEAR_MS + HOUR_MS, other.believed_time_ms())
+        };
+        clock.heard_follower(2, response);
+        clock.lead(19_000);
+        assert_eq!(clock.dated_time().day_ms, day_ms);
+    }
+}
+
+#[test]
+fn after_a_full_stop_the_time_has_a_margin_until_a_majority_of_clocks_agrees() {
+    let now_ms = YEAR_MS + HOUR_MS;
+    for (voters, stopped_clocks) in [(3, 1), (5, 1), (5, 2)] {
+        let (_, clock) = clock_at(now_ms);
+        let hear = |node| {
+            let wall_ms = if node <= stopped_clocks {
+                YEAR_MS
+            } else {
+                now_ms
+            };
+            clock.heard_follower(node, restarted(wall_ms, 70_000, YEAR_MS));
+        };
+        clock.remember(DatedTime {
+            time_ms: 70_000,
+            day_ms: YEAR_MS,
+        });
+        (1..=voters / 2).for_each(hear);
+        assert!(!clock.is_ready_to_lead(voters as usize - 1));
+        clock.lead(60_000);
+        assert_eq!(clock.dated_time().day_ms + clock.day_margin_ms(), now_ms);
+        assert_eq!(
+            clock.doubt(),
+            Some(TimeDoubt::NoMajority { spread_ms: HOUR_MS })
+        );
+        assert_eq!(clock.leader_time().day_ms, 0);
+        (1..voters).for_each(hear);
+        assert_eq!(clock.leader_time().day_ms, now_ms);
+        assert_eq!((clock.day_margin_ms(), clock.doubt()), (0, None));
+    }
 }
 
 #[test]

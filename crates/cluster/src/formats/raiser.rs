@@ -9,14 +9,17 @@ use hikyaku_raft::until_tick;
 use tokio::time::Instant;
 
 use super::finalize::{raise, raise_encrypted};
+use crate::health::ConditionKind;
 use crate::metadata::dissemination::Dissemination;
 
 /// How often the members' levels are compared with the cluster's.
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a cluster counts as new. A member that first responds later may have been upgraded meanwhile.
-/// A cluster that is to encrypt has no such limit, as it would stay unencrypted.
 const BOOTSTRAP_WINDOW: Duration = Duration::from_secs(60);
+
+/// Encryption that is still pending so long after the start is a health condition.
+const REPORT_AFTER: Duration = Duration::from_secs(5);
 
 /// Runs on every node with a replica of the metadata, and acts only on the leader.
 pub struct LevelRaiser {
@@ -33,16 +36,24 @@ impl LevelRaiser {
     pub async fn run(mut self) {
         let view = Arc::clone(&self.dissemination.view);
         let started = Instant::now();
-        let encrypts = view.keys.wrapping.encrypts_new_cluster();
         loop {
             tokio::time::sleep(until_tick(INTERVAL)).await;
+            let (control, fence) = (&view.control, view.control.fence());
+            let awaits_encryption =
+                control.with_metadata(|metadata| fence.awaits_encryption(metadata));
+            if awaits_encryption == Some(true) && control.leads().is_some() {
+                self.enable_encryption(started.elapsed() > REPORT_AFTER)
+                    .await;
+                continue;
+            }
+            view.conditions.clear(ConditionKind::EncryptionPending);
             let Some((current, common)) = self.levels() else {
                 continue;
             };
             // Once an older member was part of the cluster, replacing it is an upgrade.
             self.bootstraps &= current == FormatLevel::FIRST
                 && common == FormatLevel::LATEST
-                && (encrypts || started.elapsed() < BOOTSTRAP_WINDOW);
+                && started.elapsed() < BOOTSTRAP_WINDOW;
             let allowed = if self.auto_finalize || self.bootstraps {
                 FormatLevel::LATEST
             } else {
@@ -53,13 +64,26 @@ impl LevelRaiser {
             if target <= current {
                 continue;
             }
-            let raised = match self.bootstraps && encrypts {
-                true => raise_encrypted(&view).await,
-                false => raise(&view, target, false).await,
-            };
-            if let Err(error) = raised {
+            if let Err(error) = raise(&view, target, false).await {
                 tracing::warn!(%error, "failed to raise the format level; retrying");
             }
+        }
+    }
+
+    async fn enable_encryption(&self, is_overdue: bool) {
+        let view = &self.dissemination.view;
+        match raise_encrypted(view).await {
+            Ok(attempt) if is_overdue && !attempt.blockers.is_empty() => {
+                let nodes = attempt.blockers.into_iter().map(|member| member.address);
+                let detail = format!(
+                    "no queue is created until encryption is enabled, which needs a response from {}",
+                    nodes.collect::<Vec<_>>().join(", ")
+                );
+                view.conditions
+                    .raise(ConditionKind::EncryptionPending, detail);
+            }
+            Ok(_) => view.conditions.clear(ConditionKind::EncryptionPending),
+            Err(error) => tracing::warn!(%error, "failed to enable encryption; retrying"),
         }
     }
 

@@ -33,11 +33,15 @@ pub enum ConditionKind {
     CertificateMismatch,
     /// The metadata leader cannot fetch the keys of an issuer.
     IssuerUnreachable,
+    /// The wall clocks have jumped, or no majority of them agrees.
+    TimeUncertain,
+    /// A new cluster creates no queues, because it cannot enable encryption yet.
+    EncryptionPending,
 }
 
 impl ConditionKind {
     /// Every kind.
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 17] = [
         Self::StaleVolume,
         Self::DivergedReplica,
         Self::CatalogueStale,
@@ -53,6 +57,8 @@ impl ConditionKind {
         Self::PolicyMistake,
         Self::CertificateMismatch,
         Self::IssuerUnreachable,
+        Self::TimeUncertain,
+        Self::EncryptionPending,
     ];
 
     /// The stable name in logs, metrics, JSON and messages between nodes.
@@ -73,6 +79,8 @@ impl ConditionKind {
             Self::PolicyMistake => "policy_mistake",
             Self::CertificateMismatch => "certificate_mismatch",
             Self::IssuerUnreachable => "issuer_unreachable",
+            Self::TimeUncertain => "time_uncertain",
+            Self::EncryptionPending => "encryption_pending",
         }
     }
 
@@ -119,6 +127,12 @@ impl ConditionKind {
             Self::IssuerUnreachable => {
                 "see the error in `hikyaku issuer show`; until it is fixed, tokens signed with new keys are rejected"
             }
+            Self::TimeUncertain => {
+                "correct the clocks and start all nodes; if the clocks are right, run `hikyaku cluster accept-time`"
+            }
+            Self::EncryptionPending => {
+                "start the named nodes with this release, or decommission them"
+            }
             Self::PolicyMistake => {
                 "correct the policy file and send SIGHUP; until then, it may allow more than intended"
             }
@@ -144,6 +158,8 @@ impl ConditionKind {
             | Self::PolicyMistake
             | Self::CertificateMismatch
             | Self::IssuerUnreachable
+            | Self::TimeUncertain
+            | Self::EncryptionPending
             | Self::KeyMissing
             | Self::KeyServiceUnreachable => false,
         }

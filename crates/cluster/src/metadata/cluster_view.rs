@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hikyaku_raft::Peers;
 
+use crate::clock::LogClock;
 use crate::encryption::data_keys::DataKeys;
 use crate::health::Conditions;
 use crate::limits::background::Background;
@@ -35,4 +36,12 @@ pub struct ClusterView {
     pub meter: Arc<Meter>,
     /// The snapshots that backups are reading.
     pub snapshots: HeldSnapshots,
+}
+
+impl ClusterView {
+    /// The clocks of the metadata and of all partitions.
+    pub fn clocks(&self) -> impl Iterator<Item = &LogClock> {
+        let partitions = self.router.routes().iter().map(|route| &**route.clock());
+        partitions.chain([&**self.control.route().clock()])
+    }
 }

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
-use crate::clock::millis;
+use crate::clock::{LogClock, millis};
 use crate::encryption::reports::KeyReports;
 use crate::health::ConditionKind;
 use crate::metadata::catalogue_check::CHECK_INTERVAL;
@@ -72,6 +72,9 @@ pub struct LastAnswer {
 impl Dissemination {
     /// Answers when something changes, or when the wait is over.
     pub async fn answer(&self, request: wire::WatchRequest) -> wire::WatchResponse {
+        if request.accept_time {
+            self.view.clocks().for_each(LogClock::accept_wall_clocks);
+        }
         let conditions = self.view.conditions.exchange(self.view.node, &request);
         let own_keys = self.view.keys.report(self.view.node);
         let keys = self.key_reports.exchange(own_keys, &request);

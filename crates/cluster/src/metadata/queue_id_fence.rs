@@ -1,12 +1,12 @@
-//! Holds back new queues until their ids are known to be unused.
+//! Holds back new queues until their ids are known to be unused, and until a new cluster that is to encrypt does so.
 //!
 //! A replica cannot tell a restart from a restore of an older disk image. If it gave out an id that a partition or a
 //! router still knows, the new queue's owner would read the old queue's messages.
 
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Mutex, OnceLock};
 
-use hikyaku_metadata::{Command, Metadata};
+use hikyaku_metadata::{Command, FormatLevel, Metadata};
 use hikyaku_queue::QueueId;
 
 /// Closed at startup; `controller/reconciler.rs` opens it.
@@ -15,6 +15,8 @@ pub struct QueueIdFence {
     /// The incarnation of the metadata that was compared with all partitions.
     verified: Mutex<Option<u64>>,
     highest_seen: AtomicU64,
+    /// Set if a new cluster is to encrypt: whether this node has bootstrapped this one.
+    has_bootstrapped: OnceLock<bool>,
 }
 
 impl QueueIdFence {
@@ -43,8 +45,24 @@ impl QueueIdFence {
         self.is_verified(metadata) && metadata.next_queue() >= self.first_unseen()
     }
 
+    /// Records that a new cluster is to encrypt.
+    pub fn require_encryption(&self, has_bootstrapped: bool) {
+        self.has_bootstrapped.get_or_init(|| has_bootstrapped);
+    }
+
+    /// Whether the command that raises the first format level and enables encryption is still to come. To a node that
+    /// joined later, the cluster is new if it never had a queue.
+    pub fn awaits_encryption(&self, metadata: &Metadata) -> bool {
+        let is_unused = metadata.next_queue() == QueueId(1);
+        let is_new = |has_bootstrapped: &bool| *has_bootstrapped || is_unused;
+        metadata.formats() == FormatLevel::FIRST && self.has_bootstrapped.get().is_some_and(is_new)
+    }
+
     /// Whether the command has to wait.
     pub fn holds_back(&self, metadata: &Metadata, command: &Command) -> bool {
+        if self.awaits_encryption(metadata) {
+            return command.takes_queue_id() || matches!(command, Command::RaiseFormats(_));
+        }
         let Some(create) = command.new_queue() else {
             return command.takes_queue_id() && !self.is_open(metadata);
         };
@@ -87,6 +105,8 @@ mod tests {
             assert!(fence.holds_back(&metadata, &command));
             fence.set_verified(Some(metadata.incarnation()));
             assert!(!fence.holds_back(&metadata, &command));
+            fence.require_encryption(false);
+            assert!(fence.holds_back(&metadata, &command));
         }
     }
 }

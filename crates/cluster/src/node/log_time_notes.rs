@@ -74,12 +74,14 @@ impl TimeKeeper {
         }
     }
 
-    /// Notes log time for the groups where it is known. The others keep their last note.
+    /// Notes log time for the groups where it is known with its time of day. The others keep their last note.
     pub(crate) async fn note(&self) {
-        let times = self.clocks().map(|(group, clock)| match clock.now_ms() {
-            Some(_) => (group, clock.dated_time()),
-            None => (group, clock.noted_time()),
-        });
+        let times = self
+            .clocks()
+            .map(|(group, clock)| match clock.leading_for() {
+                Some(_) => (group, clock.dated_time()),
+                None => (group, clock.noted_time()),
+            });
         let note: TimeNote = times.filter(|(_, time)| time.time_ms > 0).collect();
         if note.is_empty() {
             return; // the last note says more

@@ -2,6 +2,7 @@
 
 mod announcement;
 mod catch_up;
+mod clock_monitor;
 mod connectivity;
 mod first_members;
 mod full_disk;

@@ -11,6 +11,7 @@ use tokio::task::JoinSet;
 use super::Node;
 use super::announcement::announce;
 use super::catch_up::{CatchUp, JOINING};
+use super::clock_monitor::monitor_clocks;
 use super::connectivity::maintain_connectivity;
 use super::full_disk::transfer_while_full;
 use super::join_monitor::monitor_joins;
@@ -82,6 +83,10 @@ impl Node {
             settings.request_budget,
             notifier.clone(),
         ));
+        if parts.wrapping.encrypts_new_cluster() {
+            let has_bootstrapped = settings.bootstrapped_at_latest_level;
+            control.fence().require_encryption(has_bootstrapped);
+        }
         let partitions = (0..settings.partitions).map(PartitionId);
         let routes =
             partitions.map(|it| Arc::new(GroupRoute::new(group_of(it), Arc::clone(&parts.clock))));
@@ -248,6 +253,7 @@ impl Node {
         }
         let monitor = monitor_zones(Arc::clone(&view.catalogue));
         tasks.spawn(until(stop.subscribe(), monitor));
+        tasks.spawn(until(stop.subscribe(), monitor_clocks(Arc::clone(view))));
         raft.start_maintenance();
         tasks.spawn(Arc::clone(&replicas).run(stop.subscribe()));
         let snapshots = monitor_snapshots(Arc::clone(view), Arc::clone(raft));

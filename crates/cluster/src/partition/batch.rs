@@ -2,7 +2,8 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 use hikyaku_queue::{
-    Command, FormatLevel, Operation, encode_dated_head, encode_head, encode_head_with_level,
+    Command, FormatLevel, Operation, SHORT_DELAY_MAX_MS, encode_dated_head, encode_head,
+    encode_head_with_level,
 };
 
 use super::call::Call;
@@ -32,10 +33,28 @@ pub struct EntryTime {
     pub now_ms: u64,
     /// The time of day minus log time, milliseconds.
     pub day_offset_ms: i64,
+    /// How much later the time of day may be, milliseconds.
+    pub day_margin_ms: u64,
     /// Whether the entry has to set that difference in the machine.
     pub sets_day: bool,
     /// The format level, if the entry has to raise it in the machine.
     pub sets_level: Option<FormatLevel>,
+}
+
+/// The delays of an operation's messages that end by the time of day, in ms.
+pub fn long_delays(operation: &mut Operation) -> impl Iterator<Item = &mut u64> {
+    let messages: Vec<_> = match operation {
+        Operation::Send { messages } => messages.iter_mut().collect(),
+        Operation::Deliver(deliver) => {
+            let messages = deliver.messages.iter_mut();
+            messages.map(|(_, message)| message).collect()
+        }
+        _ => Vec::new(),
+    };
+    let delays = messages
+        .into_iter()
+        .filter_map(|message| message.delay_ms.as_mut());
+    delays.filter(|delay_ms| **delay_ms > SHORT_DELAY_MAX_MS)
 }
 
 /// One entry, and the calls that it answers.
@@ -56,7 +75,14 @@ impl Batch {
                 _ => bodies.extend(call.bodies.iter().map(|body| stamp(body, sent_at_ms))),
             }
         }
-        let commands: Vec<Command> = calls.iter().map(|call| call.command.clone()).collect();
+        let mut commands: Vec<Command> = calls.iter().map(|call| call.command.clone()).collect();
+        if time.day_margin_ms > 0 {
+            for command in &mut commands {
+                for delay_ms in long_delays(&mut command.operation) {
+                    *delay_ms = delay_ms.saturating_add(time.day_margin_ms);
+                }
+            }
+        }
         let head = if let Some(level) = time.sets_level {
             encode_head_with_level(time.now_ms, time.day_offset_ms, level, &commands)
         } else if time.sets_day {
@@ -146,6 +172,7 @@ mod tests {
     const FIVE: EntryTime = EntryTime {
         now_ms: 5,
         day_offset_ms: 0,
+        day_margin_ms: 0,
         sets_day: false,
         sets_level: None,
     };

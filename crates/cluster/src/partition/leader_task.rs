@@ -116,6 +116,8 @@ pub struct LeaderTask {
     calls: mpsc::Receiver<Call>,
     leadership: watch::Receiver<Leadership>,
     serving: bool,
+    /// Whether no majority was heard lately, as of the last housekeeping or receive.
+    is_cut_off: bool,
     term: u64,
     /// Set while this replica leads and does not know the log time yet. It serves from this moment at the
     /// latest.
@@ -225,6 +227,7 @@ impl LeaderTask {
             return_path,
             calls,
             serving: false,
+            is_cut_off: false,
             term: 0,
             lead_by: None,
             waiting: WaitingCalls::default(),
@@ -483,6 +486,7 @@ impl LeaderTask {
             let since = now - std::mem::replace(&mut self.last_housekeeping, now);
             self.housekeeping_at = now + until_tick(HOUSEKEEPING_INTERVAL);
             self.long_polls.remove_abandoned();
+            self.check_cut_off();
             self.advancing.clear();
             self.wake_relay_if_needed();
             self.report_due_ticks();
@@ -541,6 +545,8 @@ impl LeaderTask {
             let machine = &machine.0;
             (machine.day_offset_ms(u64::MAX), machine.format_level())
         });
+        // Before the offset: if that is confirmed in between, a delay ends late rather than early.
+        let day_margin_ms = self.clock.day_margin_ms();
         let wanted_ms = self.clock.day_offset_ms();
         let is_far = known_ms.abs_diff(wanted_ms) > DAY_TOLERANCE_MS;
         let level = self.catalogue.formats().min(FormatLevel::LATEST);
@@ -553,6 +559,7 @@ impl LeaderTask {
         EntryTime {
             now_ms,
             day_offset_ms: if is_far { wanted_ms } else { known_ms },
+            day_margin_ms,
             sets_day: (is_far || !is_dated) && level.supports(Feature::WallClockTime),
             sets_level: raises.then_some(level),
         }

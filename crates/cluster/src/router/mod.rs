@@ -20,6 +20,7 @@ mod unread_receives;
 
 pub use in_flight::MAX_AGE as IN_FLIGHT_MAX_AGE;
 pub use request::Request;
+pub(crate) use unread_receives::UNREAD_IN_REQUEST;
 pub use unread_receives::UnreadReceive;
 
 use std::pin::pin;

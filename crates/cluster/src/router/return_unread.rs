@@ -36,7 +36,7 @@ pub async fn return_unread(
             Some(receive) = unread.recv(), if under_way.len() < RETURNS_AT_ONCE => {
                 under_way.push(return_one(&router, receive));
             }
-            Some(()) = under_way.next() => {}
+            Some(_) = under_way.next() => {}
         }
     }
     // Clients are served no more, so no receive is added.
@@ -47,7 +47,7 @@ pub async fn return_unread(
                 Some(receive) = unread.recv(), if under_way.len() < RETURNS_AT_ONCE => {
                     under_way.push(return_one(&router, receive));
                 }
-                Some(()) = under_way.next() => {}
+                Some(_) = under_way.next() => {}
                 else => return,
             }
         }
@@ -60,13 +60,16 @@ pub async fn return_unread(
     }
 }
 
-async fn return_one(router: &Router, unread: UnreadReceive) {
+/// Whether the partition has confirmed the return. It may be repeated.
+pub async fn return_one(router: &Router, unread: UnreadReceive) -> bool {
     let operation = Operation::ReturnUnread {
         receive: unread.receive,
         deliveries: Vec::new(),
     };
     let request = Request::new(unread.partition, unread.queue, operation);
-    if let Err(error) = router.call(&request).await {
+    let returned = router.call(&request).await;
+    if let Err(error) = &returned {
         tracing::debug!(?unread, %error, "failed to requeue undelivered messages");
     }
+    returned.is_ok()
 }

@@ -1,5 +1,7 @@
 //! Receives whose messages no client will see, noted until `return_unread` has sent them back.
 
+use std::cell::RefCell;
+
 use hikyaku_queue::{PartitionId, QueueId, RequestId};
 use tokio::sync::mpsc;
 
@@ -18,6 +20,11 @@ pub struct UnreadReceive {
     pub receive: RequestId,
 }
 
+tokio::task_local! {
+    /// The unread receives of one client's request. They are noted when futures are dropped, which return nothing.
+    pub static UNREAD_IN_REQUEST: RefCell<Vec<UnreadReceive>>;
+}
+
 /// The sending end of the unread receives.
 pub struct UnreadReceives(mpsc::Sender<UnreadReceive>);
 
@@ -30,6 +37,10 @@ impl UnreadReceives {
 
     /// Notes a receive. Never waits.
     pub fn add(&self, unread: UnreadReceive) {
+        // Most requests do not keep their own list.
+        UNREAD_IN_REQUEST
+            .try_with(|list| list.borrow_mut().push(unread))
+            .ok();
         if self.0.try_send(unread).is_err() {
             tracing::debug!(?unread, "failed to requeue undelivered messages");
         }

@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hikyaku_cluster::{Clock, Node, SystemClock, TimeNote, TimeNotes};
+use hikyaku_cluster::{Clock, ConditionKind, Node, SystemClock, TimeNote, TimeNotes};
 use hikyaku_metadata::{Attributes, Feature};
 use hikyaku_queue::{Command, Operation, Reply, RequestId};
 use hikyaku_storage::{CrashKind, SimDisk};
@@ -134,13 +134,17 @@ async fn sleep_counts_for_what_was_sent_before() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_wrong_wall_clock_at_the_first_start_is_soon_forgotten() {
+async fn a_wrong_wall_clock_at_the_first_start_is_forgotten_when_the_correction_is_accepted() {
     let machine = Machine::new();
     machine.set_wall_clock(365 * DAY_MS);
     let node = machine.start().await;
     let orders = queue(&node, "orders", false).await;
     send(&node, &orders, vec![message(1)]).await;
     machine.set_wall_clock(0);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let detail = node.conditions().detail(ConditionKind::TimeUncertain);
+    assert!(detail.expect("raised").contains("31536000 s back"));
+    assert!(node.accept_time().await.is_empty());
     send(&node, &orders, vec![message(2)]).await;
     // The metadata use the wall clock for dates only when all members are known to understand it.
     let mut seconds = 0..600;

@@ -20,6 +20,7 @@ pub(crate) async fn get(call: &Call<'_>, _: v1::GetCluster) -> Result<v1::Cluste
         replication: survey.replication,
         format_level: survey.format.map(|it| it.level),
         finalize_pending: survey.format.map(|it| it.level < it.supported),
+        encrypts: survey.encrypts,
         nodes: members.map(node).collect(),
     })
 }

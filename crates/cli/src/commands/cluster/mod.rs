@@ -50,6 +50,11 @@ enum Command {
     /// Routers may still run an older release. The command prompts for confirmation only on a terminal, and is safe to
     /// repeat.
     Finalize(Finalize),
+    /// Accept the time that most nodes' clocks show, without the usual wait of 10 minutes.
+    ///
+    /// Use it when the status reports `time_uncertain` and the clocks are right. After a step ahead, delays and ticks that
+    /// are due by the new time fire at once, and histories are trimmed. This cannot be undone.
+    AcceptTime,
     /// Bootstrap a single-node cluster without waiting for the node's peers.
     ///
     /// A cluster normally bootstraps automatically once every node in `cluster.peers` is reachable. Use this command if
@@ -82,6 +87,7 @@ impl Cluster {
         match self.command {
             Command::Status => block_on(status(&self.args)),
             Command::Finalize(finalize) => block_on(finalize.run(&self.args)),
+            Command::AcceptTime => block_on(accept_time(&self.args)),
             Command::Bootstrap { force } => block_on(bootstrap(&self.args, force)),
             Command::Recover(recover) => block_on(recover.run(&self.args)),
             Command::Replication { replicas } => block_on(replication(&self.args, replicas)),
@@ -103,6 +109,20 @@ async fn status(args: &ConnectionArgs) -> anyhow::Result<()> {
             "the cluster is unhealthy: {several} problems"
         )))),
     }
+}
+
+async fn accept_time(args: &ConnectionArgs) -> anyhow::Result<()> {
+    let unreachable = Connection::open(args).await?.accept_time().await?;
+    let unreachable: Vec<String> = unreachable.into_iter().map(names::id).collect();
+    if !unreachable.is_empty() {
+        let nodes = unreachable.join(", ");
+        note(&format!(
+            "no response from {nodes}; repeat the command if the status still reports time_uncertain"
+        ));
+    }
+    let page = Table::value("TIME", "the cluster follows the nodes' clocks");
+    args.output
+        .print(&page, || json!({ "unreachable_nodes": unreachable }))
 }
 
 async fn bootstrap(args: &ConnectionArgs, force: bool) -> anyhow::Result<()> {
@@ -176,6 +196,9 @@ fn page(survey: &wire::Survey, problems: &[String]) -> Table {
     line("replication", &survey.replication.to_string());
     if let Some(format) = survey.format {
         line("format", &describe_level(format));
+    }
+    if let Some(encrypts) = survey.encrypts {
+        line("encryption", if encrypts { "enabled" } else { "disabled" });
     }
     line(
         "tolerates",

@@ -24,6 +24,7 @@ pub fn healthy() -> wire::Survey {
         current: true,
         conditions: Vec::new(),
         format: None,
+        encrypts: None,
         unfinished_restores: Vec::new(),
         nodes: nodes
             .map(|id| wire::Node {

@@ -29,6 +29,7 @@ fn healthy() -> wire::Survey {
         current: true,
         conditions: Vec::new(),
         format: None,
+        encrypts: None,
         unfinished_restores: Vec::new(),
         nodes: (1..=3).map(node).collect(),
         groups: vec![wire::Group {

@@ -8,12 +8,23 @@ use tokio::time::Instant;
 
 use super::LeaderTask;
 use crate::limits::refusals::Shortage;
+use crate::partition::batch::long_delays;
 use crate::partition::call::{Call, SubmitError};
 use crate::partition::waiting_calls::is_within_share;
+use crate::router::leader_table::CUT_OFF_AFTER;
 use crate::state_machines::PartitionMachine;
 
 /// A queue with fewer messages in a partition takes deliveries even when memory is short.
 const SHORT_QUEUE_MESSAGES: u64 = 1_000;
+
+/// A long delay is rejected while the wall clocks disagree by more, because it could end that much too late.
+const DAY_MARGIN_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
+
+/// The router retries after it, until its time is over.
+const NO_MAJORITY: SubmitError = SubmitError::NotLeader {
+    leader_node: None,
+    no_effect: true,
+};
 
 impl LeaderTask {
     pub(super) fn admit(&mut self, mut call: Call) {
@@ -24,6 +35,9 @@ impl LeaderTask {
                 no_effect: true,
             });
             return;
+        }
+        if self.needs_other_nodes(&mut call) {
+            return call.refuse(NO_MAJORITY);
         }
         if let Operation::ReturnUnread { receive, .. } = call.command.operation {
             self.cancelled.note(receive);
@@ -64,6 +78,28 @@ impl LeaderTask {
             }
             _ => self.enqueue(call),
         }
+    }
+
+    /// Whether a call has to wait until more nodes are reachable.
+    fn needs_other_nodes(&mut self, call: &mut Call) -> bool {
+        match &mut call.command.operation {
+            Operation::Receive { .. } => self.is_cut_off && self.check_cut_off(),
+            send @ (Operation::Send { .. } | Operation::Deliver(_)) => {
+                self.clock.day_margin_ms() > DAY_MARGIN_MAX_MS && long_delays(send).next().is_some()
+            }
+            _ => false,
+        }
+    }
+
+    /// A leader that hears no majority rejects its long polls, since another leader may have messages for them.
+    pub(super) fn check_cut_off(&mut self) -> bool {
+        self.is_cut_off = self.serving && self.group.is_cut_off(CUT_OFF_AFTER);
+        if self.is_cut_off {
+            for poll in self.long_polls.drain() {
+                poll.refuse(NO_MAJORITY);
+            }
+        }
+        self.is_cut_off
     }
 
     /// The owner of a queue; [`TenantId::NONE`] if the catalogue does not have the queue.

@@ -1,8 +1,7 @@
 //! `ReceiveMessage`: receives messages, and may wait for the first.
 //!
-//! When the server stops or the connection is evicted, a waiting poll returns at once without messages.
-//! Messages that the cluster hands to such a poll at that moment return to their queue without a higher receive count,
-//! because the future that receives them is dropped.
+//! When the server stops or the connection is evicted, a waiting poll returns without messages. Any that the cluster hands
+//! to it at that moment return to their queue without a higher receive count; unless that is confirmed, the poll fails.
 
 use std::time::Duration;
 
@@ -68,24 +67,19 @@ async fn take(
             call.user_agent,
         )),
     };
-    let taking = call.node.receive(queue, request);
     let taken = if wait_seconds == 0 {
-        taking.await
+        call.node.receive(queue, request).await
     } else {
         if let Some(connection) = call.connection {
             admit_long_poll(call.node, connection)?;
         }
-        tokio::select! {
-            // Messages that have arrived are delivered even while the server stops.
-            biased;
-            taken = taking => taken,
-            () = call.stopping() => {
-                if !call.connection.is_some_and(|it| it.is_evicted()) {
-                    call.metrics.count_ended_poll();
-                }
-                Ok(Vec::new())
+        let stopping = async {
+            call.stopping().await;
+            if !call.connection.is_some_and(|it| it.is_evicted()) {
+                call.metrics.count_ended_poll();
             }
-        }
+        };
+        call.node.receive_until(queue, request, stopping).await
     };
     match taken {
         Ok(received) => Ok(received),

@@ -1,0 +1,46 @@
+//! Long polls that the server ends early.
+//!
+//! A partition may have handed messages to the poll already. An empty response is true only once they are back in their
+//! queue, and a node that is stopping may exit before that.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hikyaku_metadata::QueueRecord;
+use tokio::time::timeout;
+
+use super::{ReceiveError, ReceiveRequest, Received};
+use crate::node::Node;
+use crate::router::return_unread::return_one;
+use crate::router::{CallError, UNREAD_IN_REQUEST};
+
+/// How long the partitions may take to confirm that they have the messages back.
+const CONFIRMATION_LIMIT: Duration = Duration::from_secs(1);
+
+impl Node {
+    /// Like [`Self::receive`], but ends with `interruption`: without messages if it has certainly taken none, and otherwise
+    /// as unavailable.
+    pub async fn receive_until(
+        &self,
+        queue: &QueueRecord,
+        request: ReceiveRequest,
+        interruption: impl Future<Output = ()>,
+    ) -> Result<Vec<Received>, ReceiveError> {
+        let receive = async {
+            tokio::select! {
+                // Messages that have arrived are delivered even while the server stops.
+                biased;
+                received = self.receive(queue, request) => return received,
+                () = interruption => {}
+            }
+            let unread = UNREAD_IN_REQUEST.with(RefCell::take).into_iter();
+            let returns = join_all(unread.map(|unread| return_one(self.router(), unread)));
+            match timeout(CONFIRMATION_LIMIT, returns).await {
+                Ok(confirmed) if !confirmed.contains(&false) => Ok(Vec::new()),
+                Ok(_) | Err(_) => Err(CallError::Unavailable { no_effect: false }.into()),
+            }
+        };
+        UNREAD_IN_REQUEST.scope(RefCell::default(), receive).await
+    }
+}

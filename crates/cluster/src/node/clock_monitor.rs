@@ -1,0 +1,41 @@
+//! Raises a condition while the time of day of a group that this node leads is in doubt.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_raft::until_tick;
+
+use crate::clock::{LogClock, TimeDoubt};
+use crate::health::ConditionKind;
+use crate::metadata::cluster_view::ClusterView;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Runs until it is dropped.
+pub async fn monitor_clocks(view: Arc<ClusterView>) {
+    loop {
+        tokio::time::sleep(until_tick(INTERVAL)).await;
+        match view.clocks().find_map(LogClock::doubt) {
+            Some(doubt) => view
+                .conditions
+                .raise(ConditionKind::TimeUncertain, describe(doubt)),
+            None => view.conditions.clear(ConditionKind::TimeUncertain),
+        }
+    }
+}
+
+fn describe(doubt: TimeDoubt) -> String {
+    match doubt {
+        TimeDoubt::HeldStep { by_ms, accepted_in } => format!(
+            "most wall clocks have jumped {} s {}; the cluster keeps its previous time for another {} s",
+            by_ms.unsigned_abs() / 1_000,
+            if by_ms > 0 { "ahead" } else { "back" },
+            accepted_in.as_secs(),
+        ),
+        TimeDoubt::NoMajority { spread_ms } => format!(
+            "the wall clocks of the running nodes differ by {} s, and no majority agrees; new delays of over 15 minutes may \
+             end that much later",
+            spread_ms / 1_000,
+        ),
+    }
+}
