@@ -142,7 +142,7 @@ async fn topics(server: &Server) -> anyhow::Result<usize> {
 
 #[tokio::test(crate = "seeded")]
 async fn a_local_cluster_passes_its_faults_and_leaves_no_files() -> anyhow::Result<()> {
-    let faults = "kill,pause,partition,wipe,slow-disk,clock-jump";
+    let faults = "kill,pause,partition,wipe,slow-disk,clock-jump,damage";
     let ended = Run::start("--seconds 1 --rate 200 --faults", &[faults])?
         .end()
         .await?;

@@ -1,28 +1,64 @@
-//! Flips bits of files on a simulated disk.
-//!
-//! The segment that is being written is left out: the log takes a wrong byte at its end for a torn write
-//! and cuts it off, which would lose acknowledged entries.
+//! Damages the files of a simulated disk: flips a bit, or takes away a file's end or all of it.
 
-use hikyaku_storage::SimDisk;
+use hikyaku_storage::{Disk, SimDisk};
 use rand::RngExt;
 use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
 
-/// Kinds of files.
-const KINDS: [&str; 4] = ["seg", "idx", "ckpt", "cold"];
+/// How the paths of each kind of file end.
+const KINDS: [&str; 6] = [".seg", ".idx", ".ckpt", ".cold", "extent", "confirmed"];
+
+/// How a file loses its latest writes.
+#[derive(Clone, Copy, Debug)]
+pub enum Loss {
+    Truncated,
+    Zeroed,
+    Missing,
+    RolledBack,
+}
+
+impl Loss {
+    pub const ALL: [Self; 4] = [
+        Self::Truncated,
+        Self::Zeroed,
+        Self::Missing,
+        Self::RolledBack,
+    ];
+
+    /// Takes from a file what was written since it had the content `older`. No process may be using the disk.
+    pub fn apply(self, disk: &SimDisk, path: &str, older: &[u8]) {
+        let mut content = disk.content(path).expect("the file exists");
+        let kept = content
+            .iter()
+            .zip(older)
+            .take_while(|(now, then)| now == then)
+            .count();
+        match self {
+            Self::Truncated => content.truncate(kept),
+            Self::Zeroed => content[kept..].fill(0),
+            Self::RolledBack => content = older.to_vec(),
+            Self::Missing => return disk.remove(path).expect("the file is removed"),
+        }
+        disk.replace(path, &content);
+    }
+}
+
+/// Takes from some file what was written since the image was taken; says what, or nothing if there is no file yet.
+pub fn lose_writes(disk: &SimDisk, image: &SimDisk, rng: &mut StdRng) -> Option<String> {
+    let (path, loss) = (choose_file(disk, rng)?, Loss::ALL.choose(rng)?);
+    loss.apply(disk, &path, &image.content(&path).unwrap_or_default());
+    Some(format!("{path} is {loss:?}"))
+}
+
+/// The segment that is being written.
+pub fn newest_segment(disk: &SimDisk) -> Option<String> {
+    let is_segment = |path: &String| path.starts_with("log/") && path.ends_with(".seg");
+    disk.files().into_iter().filter(is_segment).max()
+}
 
 /// Flips a bit of something that is written on the disk; says which, or nothing if there is nothing yet.
 pub fn flip(disk: &SimDisk, rng: &mut StdRng) -> Option<String> {
-    let kind = KINDS[rng.random_range(0..KINDS.len())];
-    let all = proven_files(disk);
-    let of_kind = |path: &&String| path.ends_with(&format!(".{kind}"));
-    let mut files: Vec<&String> = all.iter().filter(of_kind).collect();
-    if files.is_empty() {
-        files = all.iter().collect();
-    }
-    if files.is_empty() {
-        return None;
-    }
-    let path = files[rng.random_range(0..files.len())];
+    let path = &choose_file(disk, rng)?;
     let content = disk.content(path)?;
     let written: Vec<usize> = (0..content.len()).filter(|at| content[*at] != 0).collect();
     if written.is_empty() {
@@ -36,16 +72,10 @@ pub fn flip(disk: &SimDisk, rng: &mut StdRng) -> Option<String> {
     Some(format!("bit {bit} of byte {at} of {path}"))
 }
 
-/// The files of the kinds, but for the segment that is written to.
-fn proven_files(disk: &SimDisk) -> Vec<String> {
-    let is_kept = |path: &String| {
-        let file = path.starts_with("log/") || path.starts_with("ckpt/");
-        file && KINDS.iter().any(|kind| path.ends_with(&format!(".{kind}")))
-    };
-    let mut files: Vec<String> = disk.files().into_iter().filter(is_kept).collect();
-    let segments = files.iter().filter(|path| path.ends_with(".seg"));
-    if let Some(active) = segments.max().cloned() {
-        files.retain(|path| *path != active);
-    }
-    files
+/// A file of a random kind, or the newest segment if the disk has none of that kind.
+fn choose_file(disk: &SimDisk, rng: &mut StdRng) -> Option<String> {
+    let kind = KINDS.choose(rng)?;
+    let mut files = disk.files();
+    files.retain(|path| path.ends_with(kind) && !path.contains(".damaged"));
+    files.choose(rng).cloned().or_else(|| newest_segment(disk))
 }

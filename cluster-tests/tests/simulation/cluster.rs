@@ -104,6 +104,7 @@ const FAULT_PLAN: FaultPlan = FaultPlan {
         often(Fault::SlowDisk, 0..3, 2_000..8_000),
         often(Fault::OneWay, 0..2, 1_000..8_000),
         often(Fault::PartialConnectivity, 0..2, 1_000..8_000),
+        often(Fault::LostWrites, 0..2, 200..3_000),
     ],
 };
 
@@ -128,6 +129,8 @@ struct Place {
     slot: clients::RecorderSlot,
     rng: StdRng,
     joined: bool,
+    /// The disk as it was when `LostWrites` began.
+    before_loss: Option<SimDisk>,
     /// Each end of a process.
     gone: Vec<Mark>,
 }
@@ -257,6 +260,7 @@ impl Place {
             slot,
             rng,
             joined: false,
+            before_loss: None,
             gone: Vec::new(),
         }
     }
@@ -327,6 +331,14 @@ impl Place {
             }
             Change::Begins(Fault::OldDisk) => machine.take_image(),
             Change::Ends(Fault::OldDisk) => machine.put_back_image(),
+            Change::Begins(Fault::LostWrites) => self.before_loss = Some(disk.image()),
+            // After a power cut, the loss of the last second may be undetectable.
+            Change::Ends(Fault::LostWrites) if machine.node().is_some() => {
+                machine.died(CrashKind::ProcessDeath);
+                let image = self.before_loss.take().expect("the fault has begun");
+                let lost = bit_rot::lose_writes(&machine.disk(), &image, &mut self.rng);
+                println!("fault {now:?} {server} {lost:?}");
+            }
             Change::Begins(Fault::SlowDisk) => {
                 let flush_ms = self.rng.random_range(1..=LONGEST_FLUSH_MS);
                 disk.set_flush_time(Duration::from_millis(flush_ms));

@@ -58,6 +58,9 @@ pub enum Fault {
     OneWay,
     /// A random part of the connections to and from a server is blocked.
     PartialConnectivity,
+    /// A server is killed, and one of its files loses what was written during the fault. It is the same server as for
+    /// `BitRot`.
+    LostWrites,
 }
 
 impl Fault {
@@ -65,7 +68,7 @@ impl Fault {
     fn has_one_victim(self) -> bool {
         matches!(
             self,
-            Self::WallClock | Self::BitRot | Self::Leave | Self::OldDisk
+            Self::WallClock | Self::BitRot | Self::Leave | Self::OldDisk | Self::LostWrites
         )
     }
 }
@@ -160,7 +163,7 @@ impl Faults {
         {
             fired.insert(*fault, 0);
             let mut victim = servers[rng.random_range(0..servers.len())];
-            if matches!(fault, Fault::BitRot | Fault::OldDisk) {
+            if matches!(fault, Fault::BitRot | Fault::OldDisk | Fault::LostWrites) {
                 victim = *loses_records.get_or_insert(victim);
             }
             for _ in 0..rng.random_range(times.clone()) {
@@ -294,7 +297,7 @@ impl Faults {
             }
             Fault::Pause => self.all_links(sim, server, |link| link.holds -= 1),
             // A server that is down already is started again by the fault that stopped it.
-            Fault::OldDisk if sim.is_host_running(server) => {
+            Fault::OldDisk | Fault::LostWrites if sim.is_host_running(server) => {
                 self.stopping.remove(server);
                 sim.crash(server);
                 changed(sim, server, Change::Killed);

@@ -59,8 +59,8 @@ use queue_owners::DeadLetterOwner;
 use queues::Kind;
 use runner::{Case, Expected, Outcome};
 use scenarios::{
-    connectivity, flow_control, large_state, limits, outage, power, recovery, relay, slowness,
-    web_identity,
+    clocks, connectivity, empty_receives, encryption, flow_control, large_state, limits, outage,
+    power, recovery, relay, slowness, web_identity,
 };
 use site::Topology;
 
@@ -193,6 +193,46 @@ const CASES: &[Case] = &[
     Case {
         name: "long::scenario_a_stale_volume_does_not_elect_a_node_that_lacks_messages",
         run: power::a_node_returns_stale,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "long::scenario_a_log_that_lost_its_end_does_not_elect_a_node_that_lacks_messages",
+        run: power::a_node_returns_with_a_short_log,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "long::scenario_a_step_of_most_clocks_deletes_nothing_and_delivers_nothing_early",
+        run: clocks::most_clocks_run_ahead,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "long::scenario_a_clock_that_stood_still_during_an_outage_shortens_no_delay",
+        run: clocks::a_clock_stood_still_during_an_outage,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "long::scenario_a_cluster_that_is_to_encrypt_stores_no_plaintext",
+        run: encryption::a_node_is_down_during_the_bootstrap,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "long::scenario_a_restarted_node_serves_with_round_trips_of_over_a_second",
+        run: slowness::restart_on_slow_links,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "long::scenario_a_failover_is_quick_once_slow_links_have_recovered",
+        run: slowness::failover_after_slow_links,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "long::scenario_a_leader_that_is_cut_off_fails_receives",
+        run: empty_receives::a_leader_is_cut_off,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "long::scenario_an_interrupted_long_poll_fails_unless_its_messages_are_back",
+        run: empty_receives::a_long_poll_is_interrupted,
         expected: Expected::Kept,
     },
     Case {

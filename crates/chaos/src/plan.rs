@@ -52,6 +52,8 @@ pub enum Fault {
     FullDisk,
     /// Move a leader's wall clock forward or back.
     ClockJump,
+    /// Kill a leader, and truncate, zero, delete or roll back the newest file of its log.
+    Damage,
     /// Kill all nodes at once and drop their unflushed writes. Needs root.
     PowerCut,
     /// Fail a leader while another node is impaired or the router restarts.

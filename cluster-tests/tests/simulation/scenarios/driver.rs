@@ -52,6 +52,13 @@ pub struct Driver {
 impl Driver {
     /// Bootstraps a cluster with a router, and waits until all of it serves the tenants.
     pub fn new(seed: u64, topology: Topology) -> Self {
+        let mut driver = Self::before_bootstrap(seed, topology);
+        driver.begin_load();
+        driver
+    }
+
+    /// The nodes start with the first step.
+    pub fn before_bootstrap(seed: u64, topology: Topology) -> Self {
         let site = Arc::new(Site::new(Topology {
             request_budget: REQUEST_BUDGET,
             ..topology
@@ -68,17 +75,21 @@ impl Driver {
         });
         let machines = machines.collect();
         let running = (1..=topology.founders).collect();
-        let mut driver = Self {
+        Self {
             site,
             rng,
             sim,
             machines,
             running,
             slept,
-        };
-        driver.expect_replicated(EVENTUALLY);
-        driver.start(topology.router());
-        let partitions = driver.call(1, async |node, _| {
+        }
+    }
+
+    /// Starts the router and the tenants' load.
+    pub fn begin_load(&mut self) {
+        self.expect_replicated(EVENTUALLY);
+        self.start(self.site.topology.router());
+        let partitions = self.call(1, async |node, _| {
             let mut partitions = BTreeSet::new();
             for queue in PROBED {
                 let record = tenants::create(&node, queue, BTreeMap::new()).await?;
@@ -87,13 +98,12 @@ impl Driver {
             Some(partitions.len())
         });
         assert_eq!(partitions, PARTITIONS as usize, "every partition is probed");
-        driver.site.tenants.set_load(Load::SendAndReceive);
-        driver.wait("first requests", EVENTUALLY, |it| {
+        self.site.tenants.set_load(Load::SendAndReceive);
+        self.wait("first requests", EVENTUALLY, |it| {
             it.site.tenants.progressed(&it.running(), Duration::ZERO)
         });
-        let offset = Duration::from_millis(driver.rng.random_range(0..1_000));
-        driver.run_for(offset);
-        driver
+        let offset = Duration::from_millis(self.rng.random_range(0..1_000));
+        self.run_for(offset);
     }
 
     pub fn machine(&self, number: u64) -> &Machine {
@@ -163,6 +173,32 @@ impl Driver {
             true => clocks.stop(self.sim.elapsed()),
             false => clocks.go_on(),
         }
+    }
+
+    /// Delays what two machines send each other.
+    pub fn set_latency(&self, one: u64, other: u64, each_way: Duration) {
+        self.sim.set_link_latency(host(one), host(other), each_way);
+    }
+
+    /// Moves a machine's wall clock.
+    pub fn jump_clock(&self, number: u64, by_ms: i64) {
+        self.note(&format!("the clock of {number} jumps by {by_ms} ms"));
+        self.machine(number)
+            .clocks()
+            .jump(self.sim.elapsed(), by_ms, 0);
+    }
+
+    /// Waits until one of these nodes reports a condition.
+    #[track_caller]
+    pub fn expect_condition(&mut self, nodes: &[u64], kind: ConditionKind, limit: Duration) {
+        self.wait(kind.name(), limit, |cluster| {
+            let mut details = nodes
+                .iter()
+                .map(|number| cluster.node(*number).conditions().detail(kind));
+            details
+                .find_map(|detail| detail)
+                .ok_or("no node reports it".to_owned())
+        });
     }
 
     /// Advances the clocks of all machines at once.

@@ -4,8 +4,11 @@
 //! connected majority of intact replicas has to serve every queue meanwhile. The seed selects victims, severity and
 //! timing.
 
+pub mod clocks;
 pub mod connectivity;
 mod driver;
+pub mod empty_receives;
+pub mod encryption;
 mod fanouts;
 pub mod flow_control;
 mod histories;

@@ -18,16 +18,16 @@ const OUTAGE: Duration = Duration::from_hours(3 * 24);
 const LONG_DELAY: Duration = Duration::from_hours(5 * 24);
 
 /// The accuracy of long delays when all clocks agree.
-const TOLERANCE: Duration = Duration::from_millis(250);
+pub(super) const TOLERANCE: Duration = Duration::from_millis(250);
 
 /// From the restart to the delivery of what is overdue: enough for the elections.
 const AFTER_RESTART: Duration = Duration::from_secs(6);
 
 /// From a message's due time to its delivery, which includes the tolerance and the consumer's pause.
-const AFTER_DUE: Duration = Duration::from_secs(1);
+pub(super) const AFTER_DUE: Duration = Duration::from_secs(1);
 
 /// How long before a message's due time the consumers return.
-const BEFORE_DUE: Duration = Duration::from_secs(2);
+pub(super) const BEFORE_DUE: Duration = Duration::from_secs(2);
 
 /// All nodes are down for three days. That shifts no due time, and extends no time to live.
 pub fn three_days(seed: u64) -> Outcome {
@@ -95,7 +95,7 @@ pub fn three_days(seed: u64) -> Outcome {
 }
 
 /// Consumes until a message is delivered. The ledger rejects what is early or expired.
-async fn expect(mut client: Client, queue: TimedQueue, body: &str, latest: Duration) {
+pub(super) async fn expect(mut client: Client, queue: TimedQueue, body: &str, latest: Duration) {
     let mut retry = Retry::new(body);
     let delivered_at = loop {
         queue.consume(&mut client, 10).await;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use hikyaku_storage::{Fault, Operation};
 
 use super::driver::{Driver, EVENTUALLY};
+use crate::bit_rot::{Loss, newest_segment};
 use crate::runner::Outcome;
 use crate::site::Topology;
 use crate::tenants::{Load, Queue, TENANT_A};
@@ -107,6 +108,41 @@ pub fn a_node_returns_stale(seed: u64) -> Outcome {
     for node in others {
         links.set_blocked(intact, node, false);
     }
+    cluster.expect_progress(&cluster.running(), EVENTUALLY);
+    receive_backlog(&mut cluster, topology.router());
+    cluster.finish()
+}
+
+/// The same with a node whose newest segment has lost its end. Only the intact node knows, and it starts last.
+pub fn a_node_returns_with_a_short_log(seed: u64) -> Outcome {
+    let topology = Topology {
+        // Room for all messages in one segment.
+        entry_bytes: 256 << 10,
+        purge_budget_bytes: 64 << 20,
+        ..Topology::THREE_REPLICAS
+    };
+    let mut cluster = Driver::new(seed, topology);
+    cluster.site.tenants.set_load(Load::Idle);
+    let group = cluster.random_group();
+    let (intact, others) = cluster.roles(group);
+    let (short, behind) = (others[0], others[1]);
+    cluster.fill(intact, BACKLOG, (1, 10), 0);
+    cluster.run_for(SETTLE);
+    cluster.kill(behind);
+    let before = cluster.machine(short).disk().image();
+    cluster.fill(intact, BACKLOG, (3, 10), 0);
+    cluster.run_for(SETTLE);
+
+    cluster.kill(intact);
+    cluster.kill(short);
+    let disk = cluster.machine(short).disk();
+    let path = newest_segment(&disk).expect("there is a log");
+    let loss = Loss::ALL[seed as usize % Loss::ALL.len()];
+    loss.apply(&disk, &path, &before.content(&path).unwrap_or_default());
+    cluster.start(short);
+    cluster.start(behind);
+    cluster.run_for(ELECTIONS);
+    cluster.start(intact);
     cluster.expect_progress(&cluster.running(), EVENTUALLY);
     receive_backlog(&mut cluster, topology.router());
     cluster.finish()

@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use hikyaku_metadata::GroupKey;
+use hikyaku_queue::PartitionId;
 use rand::RngExt;
 
 use super::driver::{Driver, EVENTUALLY};
@@ -15,6 +17,61 @@ const FLUSH_MS: [u64; 3] = [1_200, 2_000, 600];
 const BACKLOG: Queue<'static> = (TENANT_A, "backlog");
 const BACKLOG_MESSAGES: usize = 300;
 const BODY_BYTES: usize = 12 << 10;
+
+const FAST_LINK: Duration = Duration::from_millis(5);
+const SLOW_LINK: Duration = Duration::from_millis(600);
+
+/// Round trips between nodes take 1.2 s. A node restarts, needs snapshots, and then has to stand in for another.
+pub fn restart_on_slow_links(seed: u64) -> Outcome {
+    let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
+    let group = cluster.random_group();
+    let (leader, followers) = cluster.roles(group);
+    let (first, second) = (followers[0], followers[1]);
+    cluster.kill(first);
+    cluster.fill(leader, BACKLOG, (BACKLOG_MESSAGES, 1), 1 << 10);
+    let set_latency = |cluster: &Driver, each_way| {
+        for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+            cluster.set_latency(one, other, each_way);
+        }
+    };
+    set_latency(&cluster, SLOW_LINK);
+    cluster.run_for(Duration::from_secs(10));
+    cluster.start(first);
+    cluster.expect_replicated(EVENTUALLY);
+    cluster.kill(second);
+    cluster.expect_progress(&[leader, first], EVENTUALLY);
+    set_latency(&cluster, FAST_LINK);
+    cluster.start(second);
+    cluster.drain(leader, BACKLOG);
+    cluster.finish()
+}
+
+/// A leader's links are slow for a while. Five seconds after they have recovered, it freezes.
+pub fn failover_after_slow_links(seed: u64) -> Outcome {
+    let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
+    let partition = PartitionId(0);
+    let (leader, followers) = cluster.roles(GroupKey::Partition(partition));
+    for (each_way_ms, seconds) in [(100, 3), (400, 8), (5, 5)] {
+        for follower in &followers {
+            cluster.set_latency(leader, *follower, Duration::from_millis(each_way_ms));
+        }
+        cluster.run_for(Duration::from_secs(seconds));
+    }
+    let leads = |cluster: &Driver, number: u64| {
+        let replica = cluster.node(number).router().partition(partition);
+        replica.is_some_and(|replica| replica.leadership().serving)
+    };
+    assert!(leads(&cluster, leader), "slow links have deposed {leader}");
+    cluster.set_frozen(leader, true);
+    cluster.wait("failover", Duration::from_millis(1_800), |cluster| {
+        let is_replaced = followers.iter().any(|follower| leads(cluster, *follower));
+        is_replaced
+            .then_some(())
+            .ok_or("no other node leads".to_owned())
+    });
+    cluster.set_frozen(leader, false);
+    cluster.finish()
+}
 
 /// A leader fails while every flush of every node takes up to two seconds.
 pub fn election_on_slow_disks(seed: u64) -> Outcome {

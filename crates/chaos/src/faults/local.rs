@@ -1,6 +1,7 @@
 //! A cluster of local processes in a temporary directory.
 
 mod action;
+mod damage;
 mod injection;
 
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
@@ -64,6 +65,8 @@ pub struct LocalCluster {
     /// The ids of wiped nodes that are not being decommissioned yet.
     lost: Vec<String>,
     wipes: usize,
+    /// Whether the latest `damage` has removed anything.
+    has_damaged: bool,
     /// Holds the data of the nodes if the run has power cuts.
     volume: Option<Volume>,
     directory: TempDir,
@@ -202,6 +205,7 @@ impl LocalCluster {
             actions: Vec::new(),
             lost: Vec::new(),
             wipes: 0,
+            has_damaged: false,
             volume,
             directory,
         };

@@ -3,7 +3,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Seek, SeekFrom};
 use std::os::unix::process::ExitStatusExt;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::Stdio;
 use std::time::Duration;
 
@@ -183,6 +183,11 @@ impl Server {
         }
         (self.child, self.is_stopping) = (None, false);
         Ok(())
+    }
+
+    /// The directory of its volume.
+    pub fn data_dir(&self) -> &Path {
+        &self.data_dir
     }
 
     /// Deletes the volume of a stopped node.

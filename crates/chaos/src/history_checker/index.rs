@@ -184,11 +184,7 @@ impl<'h> Index<'h> {
             };
             let Span { invoked, returned } = span(operation);
             let messages = receive.outcome.ok().map_or(0, Vec::len);
-            // A graceful shutdown ends a long poll with an empty response, also one that is overdue at its partition.
-            let wait_ms = receive.wait_ms.filter(|_| messages == 0).unwrap_or(0);
-            let is_slow =
-                returned - invoked >= wait_ms.saturating_mul(1_000).saturating_add(FILLS_US);
-            let gave_up = receive.outcome.ok().is_some() && is_slow;
+            let gave_up = messages > 0 && returned - invoked >= FILLS_US;
             let claims = returned..=returned + CLAIMS_US;
             if gave_up && gone.iter().any(|at| claims.contains(at)) {
                 let queue = self.queue_of(operation);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use rustix::process::Signal;
 
+use super::damage::Damage;
 use crate::plan::Fault;
 
 /// The latency of a slow link in each direction, in ms.
@@ -20,6 +21,7 @@ const CLOCK_JUMPS_MS: [i64; 3] = [3_000, 60_000, 3_600_000];
 pub enum Action {
     Kill,
     Wipe,
+    Damage(Damage),
     PowerCut,
     Pause,
     Starve,
@@ -46,6 +48,7 @@ impl Action {
         Ok(match fault {
             Fault::Kill | Fault::KillAll => Self::Kill,
             Fault::Wipe => Self::Wipe,
+            Fault::Damage => Self::Damage(pick(&Damage::ALL, rng)),
             Fault::PowerCut => Self::PowerCut,
             Fault::Pause => Self::Pause,
             Fault::Starve => Self::Starve,
@@ -79,6 +82,7 @@ impl Action {
             Self::Router(_) => "SIGTERM",
             Self::Partition(Direction::Outgoing) => "outgoing traffic only",
             Self::Partition(Direction::Incoming) => "incoming traffic only",
+            Self::Damage(damage) => damage.describe(),
             Self::SlowLink(delay) => &format!("{} ms each way", delay.as_millis()),
             Self::SlowDisk { delay_ms } => &format!("{delay_ms} ms per flush"),
             Self::ClockJump { offset_ms } => &format!("{:+} s", offset_ms / 1_000),

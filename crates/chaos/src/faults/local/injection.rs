@@ -1,11 +1,14 @@
 //! Chooses the victims of a local cluster's faults, injects them, and checks their effect.
 
+use std::time::Duration;
+
 use anyhow::Context;
 use fastrand::Rng;
 use rustix::process::Signal;
 
 use super::LocalCluster;
 use super::action::{Action, Direction, pick};
+use super::damage::{Damage, SegmentCopy};
 use crate::faults::injector::{Injector, wait_for_recovery};
 use crate::faults::status::{self, Cli};
 use crate::faults::volume::Volume;
@@ -13,6 +16,9 @@ use crate::plan::Fault;
 
 /// A cluster remembers at most 4,096 nodes, including decommissioned ones.
 const WIPES_MAX: usize = 4_000;
+
+/// A damaged log loses the writes of this period.
+const LOST_PERIOD: Duration = Duration::from_millis(300);
 
 /// The parts of `combined`: one causes a failover, and the other hampers it but leaves a quorum.
 const FAILURES: [Fault; 4] = [Fault::Kill, Fault::Pause, Fault::Partition, Fault::FullDisk];
@@ -68,6 +74,7 @@ impl Injector for LocalCluster {
             took_effect &= match (action, &self.leader) {
                 (Action::Partition(_), Some(leader)) => status::is_replaced(self, leader).await,
                 (Action::SlowLink(_), _) => self.links.has_delayed(),
+                (Action::Damage(_), _) => self.has_damaged,
                 (Action::PowerCut, _) => self.volume()?.has_lost_canary()?,
                 (Action::SlowDisk { .. } | Action::FullDisk | Action::ClockJump { .. }, _) => nodes
                     .iter()
@@ -204,7 +211,7 @@ impl LocalCluster {
             Action::ClockJump { offset_ms } => {
                 server.inject(&format!("clock-jump {offset_ms}")).await?
             }
-            Action::Restart | Action::Router(_) => {}
+            Action::Damage(_) | Action::Restart | Action::Router(_) => {}
         }
         Ok(())
     }
@@ -219,6 +226,7 @@ impl LocalCluster {
             Action::Wipe => nodes
                 .iter()
                 .try_for_each(|node| self.nodes[*node].server.wipe()),
+            Action::Damage(damage) => self.damage(damage, nodes).await,
             Action::PowerCut => self.volume()?.cut_power().await,
             Action::Restart => self.restart_in_turn().await,
             Action::Router(signal) => {
@@ -227,6 +235,18 @@ impl LocalCluster {
             }
             _ => Ok(()),
         }
+    }
+
+    async fn damage(&mut self, damage: Damage, nodes: &[usize]) -> anyhow::Result<()> {
+        self.has_damaged = false;
+        for node in nodes {
+            let server = &mut self.nodes[*node].server;
+            let earlier = SegmentCopy::take(server.data_dir())?;
+            tokio::time::sleep(LOST_PERIOD).await;
+            server.stop(Signal::KILL).await?;
+            self.has_damaged |= damage.apply(server.data_dir(), &earlier)?;
+        }
+        Ok(())
     }
 
     fn volume(&mut self) -> anyhow::Result<&mut Volume> {

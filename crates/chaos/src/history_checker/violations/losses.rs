@@ -192,19 +192,6 @@ fn a_receive_count_misses_a_number() {
 }
 
 #[test]
-fn a_receive_count_skips_a_number_after_an_empty_receive_that_was_not_overdue() {
-    breaks(Rule::ReceiveCount, Scenario::standard, |s, wrong| {
-        s.send("a");
-        s.pass(4);
-        let empty = s.receive(&[]);
-        s.stretch(empty, if wrong { 3_500_000 } else { 3_000_000 }, 3_600_000);
-        s.history.marks.push(Mark::NodeGone { at_us: 5_000_000 });
-        s.pass(31);
-        s.receive_changed("a", |delivery| delivery.receive_count = 2);
-    });
-}
-
-#[test]
 fn a_receive_count_falls() {
     breaks(Rule::ReceiveCount, Scenario::standard, |s, wrong| {
         s.send("a");

@@ -159,8 +159,8 @@ impl Flags {
     /// The target in words, its default faults, and the others that it supports.
     fn repertoire(&self) -> (&'static str, &'static [Fault], Vec<Fault>) {
         use Fault::{
-            ClockJump, Combined, Command, Delete, External, FullDisk, Kill, KillAll, OneWay,
-            Partition, Pause, PowerCut, Restart, Router, SlowDisk, SlowLink, Starve, Wipe,
+            ClockJump, Combined, Command, Damage, Delete, External, FullDisk, Kill, KillAll,
+            OneWay, Partition, Pause, PowerCut, Restart, Router, SlowDisk, SlowLink, Starve, Wipe,
         };
         let local = |more: &[Fault]| {
             let common = [
@@ -192,13 +192,13 @@ impl Flags {
             (
                 "a local cluster",
                 &[Kill, Pause, Partition, Wipe],
-                local(&[ClockJump, SlowLink, OneWay, Combined]),
+                local(&[ClockJump, Damage, SlowLink, OneWay, Combined]),
             )
         } else {
             (
                 "a local cluster on this system",
                 &[Kill, Pause, Wipe],
-                local(&[ClockJump]),
+                local(&[ClockJump, Damage]),
             )
         }
     }
@@ -312,6 +312,7 @@ mod tests {
             ("--nodes 2 --faults wipe", "fewer than three nodes"),
             ("--nodes 2 --faults all,combined", "fewer than three nodes"),
             ("--nodes 2 --faults clock-jump", "fewer than three nodes"),
+            ("--nodes 2 --faults damage", "fewer than three nodes"),
             ("--faults none,all", "cannot be combined"),
             ("--faults none,kill", "cannot be combined"),
             ("--endpoint-url u --faults kill", "without --helm-release"),
