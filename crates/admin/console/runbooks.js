@@ -132,13 +132,13 @@ const RUNBOOKS = [
     manual: "formats.md#time",
     steps: [
       "Compare the clocks of the nodes with a reliable one, and start any nodes that are down.",
-      "Correct wrong clocks before the cluster accepts them. If they are right, run `hikyaku cluster accept-time`.",
+      "Correct wrong clocks before the cluster accepts them. If the jump was right, run `hikyaku cluster accept-time`.",
     ],
   },
   {
     signs: ["encryption_pending"],
     manual: "encryption.md#enable-it",
-    steps: ["Start the named nodes with this release, or decommission them. Queues can be created from then on."],
+    steps: ["Start the named nodes with this release, or replace them. Queues can be created from then on."],
   },
   {
     signs: ["policy_mistake"],

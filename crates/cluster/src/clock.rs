@@ -232,17 +232,19 @@ impl LogClock {
         }
     }
 
-    /// How much later than on this leader the time of day may be, in milliseconds: 0 once a majority of the wall clocks
-    /// has agreed. A deadline that is set this much later does not come early.
-    pub fn day_margin_ms(&self) -> u64 {
-        if self.lock().day_offset.confirmed_ms().is_some() {
-            return 0;
-        }
-        let margin = self.with_day_offset(|offset, clocks, _| match offset.confirmed_ms() {
-            Some(_) => 0,
-            None => clocks.latest_ms.abs_diff(clocks.median_ms),
+    /// The offset, and how much later the time of day may be, in milliseconds. A deadline that is set this much later does
+    /// not come early.
+    pub fn day_offset_and_margin_ms(&self) -> (i64, u64) {
+        let led = self.with_day_offset(|offset, clocks, now| {
+            let offset_ms = offset.current_ms()?;
+            let latest_ms = match offset.doubt(clocks, now) {
+                Some(TimeDoubt::HeldStep { .. }) => clocks.median_ms,
+                Some(TimeDoubt::NoMajority { .. }) => clocks.latest_ms,
+                None => offset_ms,
+            };
+            Some((offset_ms, latest_ms.max(offset_ms).abs_diff(offset_ms)))
         });
-        margin.unwrap_or(0)
+        led.flatten().unwrap_or_else(|| (self.day_offset_ms(), 0))
     }
 
     /// Why the time of day may be wrong; `None` on a follower.
@@ -250,10 +252,10 @@ impl LogClock {
         self.with_day_offset(|offset, clocks, now| offset.doubt(clocks, now))?
     }
 
-    /// Sets the time of day to the median of the wall clocks, if this replica leads.
+    /// Ends the hold of a step, if this replica leads. Clocks without a majority cannot be accepted: some of them are wrong.
     pub fn accept_wall_clocks(&self) {
         self.with_day_offset(|offset, clocks, now| {
-            if offset.doubt(clocks, now).is_some() {
+            if let Some(TimeDoubt::HeldStep { .. }) = offset.doubt(clocks, now) {
                 offset.confirm(clocks.median_ms);
             }
         });

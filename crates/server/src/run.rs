@@ -221,7 +221,7 @@ async fn run_storage(
         path: config.data_dir.clone(),
         source,
     };
-    completeness::check_node_id(&*disk).map_err(incomplete)?;
+    completeness::check_files(&*disk).map_err(incomplete)?;
     let id = node_id::of_volume(&*disk, &*entropy)?;
     let traces = Exporter::start(&config, id, &clients)?;
     let membership = Arc::new(Membership::new(Arc::clone(&disk)));
@@ -236,9 +236,7 @@ async fn run_storage(
     // A node without peers cannot get lost replicas back from others.
     let others = config.cluster.peers.len() > 1 && !founding.founds_groups();
     let log = blocking(move || open_log(&disk, &storage, others)).await?;
-    let is_standalone = config.cluster.peers.len() <= 1;
-    completeness::check_membership(&membership, !log.groups().is_empty(), is_standalone)
-        .map_err(incomplete)?;
+    completeness::check_membership(&membership, !log.groups().is_empty()).map_err(incomplete)?;
     let shown = log.clone();
     clients.add_metrics(Arc::new(move |page| {
         storage_metrics::write(&shown.stats(), page);

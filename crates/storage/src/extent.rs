@@ -6,6 +6,7 @@
 //! reclaimer's next [`ExtentFile::sync`].
 
 use crate::disk::{Disk, DiskFile, is_full, read_up_to, write_at};
+use crate::integrity::quarantine::quarantined_logs;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -13,8 +14,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 /// The file, in the root of the volume, so that it outlasts the directory of the log.
 pub(crate) const EXTENT_FILE: &str = "extent";
 
-/// The epoch and the end, then their CRC-32C; all little-endian.
-const RECORD_BYTES: usize = 20;
+/// The epoch, the end and the number of quarantined logs, then their CRC-32C; all little-endian.
+const RECORD_BYTES: usize = 24;
 
 /// An offset in a hot segment up to which it was synced.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -32,30 +33,33 @@ impl Extent {
         };
         let mut record = [0; RECORD_BYTES];
         read_up_to(&*file, &mut record, 0)?;
-        let extent = Extent::parse(&record);
-        if extent.is_none() {
+        let Some((extent, quarantined)) = Extent::parse(&record) else {
             tracing::warn!(
                 file = EXTENT_FILE,
-                "ignoring a corrupted file; the end of the log is not verified at this start"
+                "ignoring an empty or corrupted file; the end of the log is not verified at this start"
             );
-        }
-        Ok(extent)
+            return Ok(None);
+        };
+        // A release that does not know this file may have quarantined its log, and begun another.
+        Ok((quarantined_logs(disk)? <= quarantined).then_some(extent))
     }
 
-    fn parse(record: &[u8; RECORD_BYTES]) -> Option<Extent> {
+    fn parse(record: &[u8; RECORD_BYTES]) -> Option<(Extent, u32)> {
         let extent = Extent {
             epoch: u64::from_le_bytes(*record.first_chunk()?),
             end: u64::from_le_bytes(*record[8..].first_chunk()?),
         };
-        (extent.encode() == *record).then_some(extent)
+        let quarantined = u32::from_le_bytes(*record[16..].first_chunk()?);
+        (extent.encode(quarantined) == *record).then_some((extent, quarantined))
     }
 
-    fn encode(self) -> [u8; RECORD_BYTES] {
+    fn encode(self, quarantined: u32) -> [u8; RECORD_BYTES] {
         let mut record = [0; RECORD_BYTES];
         record[..8].copy_from_slice(&self.epoch.to_le_bytes());
         record[8..16].copy_from_slice(&self.end.to_le_bytes());
-        let checksum = crc32c::crc32c(&record[..16]);
-        record[16..].copy_from_slice(&checksum.to_le_bytes());
+        record[16..20].copy_from_slice(&quarantined.to_le_bytes());
+        let checksum = crc32c::crc32c(&record[..20]);
+        record[20..].copy_from_slice(&checksum.to_le_bytes());
         record
     }
 }
@@ -64,6 +68,7 @@ impl Extent {
 pub(crate) struct ExtentFile {
     /// `None` if there was no space to create it.
     file: Option<Arc<dyn DiskFile>>,
+    quarantined: u32,
     is_dirty: AtomicBool,
 }
 
@@ -76,6 +81,7 @@ impl ExtentFile {
         };
         let opened = ExtentFile {
             file: unless_full(opened)?,
+            quarantined: quarantined_logs(disk)?,
             is_dirty: AtomicBool::new(false),
         };
         opened.record(extent)?;
@@ -87,7 +93,7 @@ impl ExtentFile {
     /// Records an extent that is durable.
     pub(crate) fn record(&self, extent: Extent) -> io::Result<()> {
         if let Some(file) = &self.file {
-            unless_full(write_at(&**file, &extent.encode(), 0))?;
+            unless_full(write_at(&**file, &extent.encode(self.quarantined), 0))?;
             self.is_dirty.store(true, Ordering::Release);
         }
         Ok(())
@@ -120,8 +126,8 @@ mod tests {
         #[test]
         fn a_record_round_trips_and_no_flipped_bit_is_accepted(epoch: u64, end: u64, bit in 0..8 * RECORD_BYTES) {
             let extent = Extent { epoch, end };
-            let mut record = extent.encode();
-            prop_assert_eq!(Extent::parse(&record), Some(extent));
+            let mut record = extent.encode(3);
+            prop_assert_eq!(Extent::parse(&record), Some((extent, 3)));
             record[bit / 8] ^= 1 << (bit % 8);
             prop_assert_eq!(Extent::parse(&record), None);
             prop_assert_eq!(Extent::parse(&[0; RECORD_BYTES]), None);

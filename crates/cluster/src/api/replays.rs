@@ -38,6 +38,8 @@ pub struct HistoryPage {
     pub messages: Vec<(Name, u64, Bytes)>,
     /// When the oldest message of the history was sent, in ms since the epoch.
     pub oldest_ms: Option<u64>,
+    /// The partition's time of day, in ms since the epoch.
+    pub now_ms: u64,
     /// The step that passes them all, still without items.
     pub step: ReplayStep,
 }
@@ -132,6 +134,7 @@ impl Node {
         Some(HistoryPage {
             order: page.order,
             oldest_ms: page.oldest_ms,
+            now_ms: handle.ticks_due_until_ms()?,
             step: ReplayStep {
                 id: replay.id,
                 started_ms: page.order.started_ms,

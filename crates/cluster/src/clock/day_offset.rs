@@ -32,6 +32,16 @@ pub enum TimeDoubt {
     NoMajority { spread_ms: u64 },
 }
 
+impl TimeDoubt {
+    /// How far the time of day may be off, in milliseconds.
+    pub fn error_ms(self) -> u64 {
+        match self {
+            Self::HeldStep { by_ms, .. } => by_ms.unsigned_abs(),
+            Self::NoMajority { spread_ms } => spread_ms,
+        }
+    }
+}
+
 #[derive(Default)]
 pub struct DayOffset {
     offset_ms: Option<i64>,

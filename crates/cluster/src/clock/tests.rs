@@ -143,6 +143,8 @@ fn a_large_step_is_held_until_it_has_lasted_or_is_accepted() {
                 accepted_in: Duration::from_millis(1),
             };
             assert_eq!((clock.day_offset_ms(), clock.doubt()), (0, Some(doubt)));
+            let margin_ms = step_ms.max(0).unsigned_abs();
+            assert_eq!(clock.day_offset_and_margin_ms(), (0, margin_ms));
             match is_accepted {
                 true => clock.accept_wall_clocks(),
                 false => hands.pass(1),
@@ -199,15 +201,22 @@ fn after_a_full_stop_the_time_has_a_margin_until_a_majority_of_clocks_agrees() {
         (1..=voters / 2).for_each(hear);
         assert!(!clock.is_ready_to_lead(voters as usize - 1));
         clock.lead(60_000);
-        assert_eq!(clock.dated_time().day_ms + clock.day_margin_ms(), now_ms);
+        assert_eq!(
+            clock.dated_time().day_ms + clock.day_offset_and_margin_ms().1,
+            now_ms
+        );
         assert_eq!(
             clock.doubt(),
             Some(TimeDoubt::NoMajority { spread_ms: HOUR_MS })
         );
+        clock.accept_wall_clocks();
         assert_eq!(clock.leader_time().day_ms, 0);
         (1..voters).for_each(hear);
         assert_eq!(clock.leader_time().day_ms, now_ms);
-        assert_eq!((clock.day_margin_ms(), clock.doubt()), (0, None));
+        assert_eq!(
+            (clock.day_offset_and_margin_ms().1, clock.doubt()),
+            (0, None)
+        );
     }
 }
 

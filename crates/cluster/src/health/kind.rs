@@ -128,11 +128,9 @@ impl ConditionKind {
                 "see the error in `hikyaku issuer show`; until it is fixed, tokens signed with new keys are rejected"
             }
             Self::TimeUncertain => {
-                "correct the clocks and start all nodes; if the clocks are right, run `hikyaku cluster accept-time`"
+                "correct the clocks and start all nodes; if the jump was right, run `hikyaku cluster accept-time`"
             }
-            Self::EncryptionPending => {
-                "start the named nodes with this release, or decommission them"
-            }
+            Self::EncryptionPending => "start the named nodes with this release, or replace them",
             Self::PolicyMistake => {
                 "correct the policy file and send SIGHUP; until then, it may allow more than intended"
             }

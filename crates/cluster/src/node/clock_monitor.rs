@@ -33,8 +33,7 @@ fn describe(doubt: TimeDoubt) -> String {
             accepted_in.as_secs(),
         ),
         TimeDoubt::NoMajority { spread_ms } => format!(
-            "the wall clocks of the running nodes differ by {} s, and no majority agrees; new delays of over 15 minutes may \
-             end that much later",
+            "the wall clocks of the running nodes differ by {} s, and no majority agrees",
             spread_ms / 1_000,
         ),
     }

@@ -43,17 +43,14 @@ pub struct EntryTime {
 
 /// The delays of an operation's messages that end by the time of day, in ms.
 pub fn long_delays(operation: &mut Operation) -> impl Iterator<Item = &mut u64> {
-    let messages: Vec<_> = match operation {
-        Operation::Send { messages } => messages.iter_mut().collect(),
-        Operation::Deliver(deliver) => {
-            let messages = deliver.messages.iter_mut();
-            messages.map(|(_, message)| message).collect()
-        }
-        _ => Vec::new(),
+    let (sent, delivered): (&mut [_], &mut [_]) = match operation {
+        Operation::Send { messages } => (messages, &mut []),
+        Operation::Deliver(deliver) => (&mut [], &mut deliver.messages),
+        _ => (&mut [], &mut []),
     };
-    let delays = messages
-        .into_iter()
-        .filter_map(|message| message.delay_ms.as_mut());
+    let delivered = delivered.iter_mut().map(|(_, message)| message);
+    let messages = sent.iter_mut().chain(delivered);
+    let delays = messages.filter_map(|message| message.delay_ms.as_mut());
     delays.filter(|delay_ms| **delay_ms > SHORT_DELAY_MAX_MS)
 }
 

@@ -545,9 +545,7 @@ impl LeaderTask {
             let machine = &machine.0;
             (machine.day_offset_ms(u64::MAX), machine.format_level())
         });
-        // Before the offset: if that is confirmed in between, a delay ends late rather than early.
-        let day_margin_ms = self.clock.day_margin_ms();
-        let wanted_ms = self.clock.day_offset_ms();
+        let (wanted_ms, day_margin_ms) = self.clock.day_offset_and_margin_ms();
         let is_far = known_ms.abs_diff(wanted_ms) > DAY_TOLERANCE_MS;
         let level = self.catalogue.formats().min(FormatLevel::LATEST);
         if logged > level {

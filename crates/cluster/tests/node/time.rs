@@ -7,7 +7,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hikyaku_cluster::{Clock, ConditionKind, Node, SystemClock, TimeNote, TimeNotes};
+use hikyaku_cluster::{Clock, ConditionKind, Node, Outgoing, SystemClock, TimeNote, TimeNotes};
 use hikyaku_metadata::{Attributes, Feature};
 use hikyaku_queue::{Command, Operation, Reply, RequestId};
 use hikyaku_storage::{CrashKind, SimDisk};
@@ -262,4 +262,29 @@ async fn a_receive_that_arrives_after_its_deadline_is_late_even_if_the_queue_is_
         let response = handle.submit(command, Vec::new(), None, None, false).await;
         assert_eq!(response.expect("served").reply, expected);
     }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_long_delay_that_begins_during_a_held_step_is_not_shortened_by_it() {
+    let machine = Machine::new();
+    let node = machine.start().await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let orders = queue(&node, "orders", false).await;
+    let delayed = || {
+        vec![Outgoing {
+            delay_ms: Some(30 * MINUTE_MS),
+            ..message(1)
+        }]
+    };
+    machine.set_wall_clock(DAY_MS);
+    assert!(try_send(&node, &orders, delayed()).await.is_err());
+    machine.set_wall_clock(HOUR_MS);
+    send(&node, &orders, delayed()).await;
+    assert!(node.accept_time().await.is_empty());
+    for (minutes, expected) in [(29, &[][..]), (2, &[1])] {
+        machine.sleep(minutes * MINUTE_MS);
+        tokio::time::sleep(Duration::from_secs(2)).await;
+        assert_eq!(bodies(&node.received(&orders, up_to(10)).await), expected);
+    }
+    node.stop().await;
 }

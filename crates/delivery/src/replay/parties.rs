@@ -45,12 +45,13 @@ impl Parties {
     }
 
     /// Whether the replay of another tenant has to end, so that the archive can age out.
-    pub fn is_overdue(&self, page: &HistoryPage, now_ms: u64) -> bool {
+    pub fn is_overdue(&self, page: &HistoryPage) -> bool {
         let is_foreign = [self.requester, self.recipient] != [self.source.tenant; 2];
         let retention = self.source.options().history_seconds.map(u64::from);
         let age_max_ms =
             retention.map(|seconds| (seconds + seconds.min(OVERDUE_SECONDS_MAX)) * 1_000);
         let ends = page.oldest_ms.zip(age_max_ms);
-        is_foreign && ends.is_some_and(|(oldest_ms, age_max_ms)| now_ms > oldest_ms + age_max_ms)
+        is_foreign
+            && ends.is_some_and(|(oldest_ms, age_max_ms)| page.now_ms > oldest_ms + age_max_ms)
     }
 }

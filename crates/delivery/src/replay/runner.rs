@@ -103,7 +103,7 @@ impl Runner {
         let (node, tenant) = (&self.node, parties.requester);
         let _page = self.pages.acquire().await;
         let empty = node.read_history(self.replay, 0).await?;
-        if parties.is_overdue(&empty, node.clock().wall_ms()) {
+        if parties.is_overdue(&empty) {
             let step = ReplayStep {
                 has_failed: true,
                 ..empty.step

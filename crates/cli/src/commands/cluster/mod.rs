@@ -52,7 +52,7 @@ enum Command {
     Finalize(Finalize),
     /// Accept the time that most nodes' clocks show, without the usual wait of 10 minutes.
     ///
-    /// Use it when the status reports `time_uncertain` and the clocks are right. After a step ahead, delays and ticks that
+    /// Use it when the status reports `time_uncertain` and the clocks were right to jump. After a step ahead, delays and ticks that
     /// are due by the new time fire at once, and histories are trimmed. This cannot be undone.
     AcceptTime,
     /// Bootstrap a single-node cluster without waiting for the node's peers.
@@ -198,7 +198,13 @@ fn page(survey: &wire::Survey, problems: &[String]) -> Table {
         line("format", &describe_level(format));
     }
     if let Some(encrypts) = survey.encrypts {
-        line("encryption", if encrypts { "enabled" } else { "disabled" });
+        let mut kinds = survey.conditions.iter().map(|condition| &condition.kind);
+        let state = match encrypts {
+            true => "enabled",
+            false if kinds.any(|kind| kind == "encryption_pending") => "pending",
+            false => "disabled",
+        };
+        line("encryption", state);
     }
     line(
         "tolerates",

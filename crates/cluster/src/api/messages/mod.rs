@@ -1,6 +1,6 @@
 //! Messages of a queue, for the gateway: send, receive, delete, change visibility, count.
 
-mod interrupted_receive;
+mod empty_receive;
 mod pending_receive;
 mod receipt_handles;
 mod receive;

@@ -7,6 +7,7 @@ use hikyaku_queue::{
 use tokio::time::Instant;
 
 use super::LeaderTask;
+use crate::clock::TimeDoubt;
 use crate::limits::refusals::Shortage;
 use crate::partition::batch::long_delays;
 use crate::partition::call::{Call, SubmitError};
@@ -17,8 +18,8 @@ use crate::state_machines::PartitionMachine;
 /// A queue with fewer messages in a partition takes deliveries even when memory is short.
 const SHORT_QUEUE_MESSAGES: u64 = 1_000;
 
-/// A long delay is rejected while the wall clocks disagree by more, because it could end that much too late.
-const DAY_MARGIN_MAX_MS: u64 = 24 * 60 * 60 * 1_000;
+/// A long delay is rejected while the time of day may be further off, because it could end that much too late.
+const DELAY_ERROR_MAX_MS: u64 = 2 * 60 * 60 * 1_000;
 
 /// The router retries after it, until its time is over.
 const NO_MAJORITY: SubmitError = SubmitError::NotLeader {
@@ -36,7 +37,7 @@ impl LeaderTask {
             });
             return;
         }
-        if self.needs_other_nodes(&mut call) {
+        if self.must_wait(&mut call) {
             return call.refuse(NO_MAJORITY);
         }
         if let Operation::ReturnUnread { receive, .. } = call.command.operation {
@@ -80,12 +81,13 @@ impl LeaderTask {
         }
     }
 
-    /// Whether a call has to wait until more nodes are reachable.
-    fn needs_other_nodes(&mut self, call: &mut Call) -> bool {
+    /// Whether a call has to wait until a majority is reachable, or the time is known.
+    fn must_wait(&mut self, call: &mut Call) -> bool {
         match &mut call.command.operation {
             Operation::Receive { .. } => self.is_cut_off && self.check_cut_off(),
             send @ (Operation::Send { .. } | Operation::Deliver(_)) => {
-                self.clock.day_margin_ms() > DAY_MARGIN_MAX_MS && long_delays(send).next().is_some()
+                let is_far_off = |doubt: TimeDoubt| doubt.error_ms() > DELAY_ERROR_MAX_MS;
+                long_delays(send).next().is_some() && self.clock.doubt().is_some_and(is_far_off)
             }
             _ => false,
         }

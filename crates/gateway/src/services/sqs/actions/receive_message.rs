@@ -67,21 +67,19 @@ async fn take(
             call.user_agent,
         )),
     };
-    let taken = if wait_seconds == 0 {
-        call.node.receive(queue, request).await
-    } else {
-        if let Some(connection) = call.connection {
-            admit_long_poll(call.node, connection)?;
+    if let Some(connection) = call.connection.filter(|_| wait_seconds > 0) {
+        admit_long_poll(call.node, connection)?;
+    }
+    let stopping = async {
+        if wait_seconds == 0 {
+            return std::future::pending().await;
         }
-        let stopping = async {
-            call.stopping().await;
-            if !call.connection.is_some_and(|it| it.is_evicted()) {
-                call.metrics.count_ended_poll();
-            }
-        };
-        call.node.receive_until(queue, request, stopping).await
+        call.stopping().await;
+        if !call.connection.is_some_and(|it| it.is_evicted()) {
+            call.metrics.count_ended_poll();
+        }
     };
-    match taken {
+    match call.node.receive_until(queue, request, stopping).await {
         Ok(received) => Ok(received),
         Err(ReceiveError::Call(error)) => Err(errors::of_call(error)),
         // AWS returns this error only for short polls.

@@ -1,7 +1,7 @@
-//! Long polls that the server ends early.
+//! Receives that end without messages although a partition has not responded: the server stops, or the partition is slow.
 //!
-//! A partition may have handed messages to the poll already. An empty response is true only once they are back in their
-//! queue, and a node that is stopping may exit before that.
+//! That partition may have handed messages out. An empty response is true only once they are back in their queue, and this
+//! node may be gone before that.
 
 use std::cell::RefCell;
 use std::time::Duration;
@@ -19,8 +19,8 @@ use crate::router::{CallError, UNREAD_IN_REQUEST};
 const CONFIRMATION_LIMIT: Duration = Duration::from_secs(1);
 
 impl Node {
-    /// Like [`Self::receive`], but ends with `interruption`: without messages if it has certainly taken none, and otherwise
-    /// as unavailable.
+    /// Like [`Self::receive`], and ends early with `interruption`. It returns no messages only if it has certainly kept none,
+    /// and is unavailable otherwise.
     pub async fn receive_until(
         &self,
         queue: &QueueRecord,
@@ -31,10 +31,17 @@ impl Node {
             tokio::select! {
                 // Messages that have arrived are delivered even while the server stops.
                 biased;
-                received = self.receive(queue, request) => return received,
+                received = self.receive(queue, request) => {
+                    if !received.as_ref().is_ok_and(Vec::is_empty) {
+                        return received;
+                    }
+                }
                 () = interruption => {}
             }
             let unread = UNREAD_IN_REQUEST.with(RefCell::take).into_iter();
+            if unread.len() == 0 {
+                return Ok(Vec::new());
+            }
             let returns = join_all(unread.map(|unread| return_one(self.router(), unread)));
             match timeout(CONFIRMATION_LIMIT, returns).await {
                 Ok(confirmed) if !confirmed.contains(&false) => Ok(Vec::new()),
