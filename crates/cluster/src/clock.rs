@@ -19,7 +19,7 @@
 
 mod day_offset;
 
-pub use day_offset::TimeDoubt;
+pub use day_offset::{DAY_TOLERANCE_MS, TimeDoubt};
 
 use std::cmp::min_by_key;
 use std::collections::BTreeMap;
@@ -42,10 +42,6 @@ const LATE_BURST: Duration = Duration::from_millis(250);
 
 /// Estimates that differ by less agree: they were heard a little earlier or later. In microseconds.
 const AGREED_US: u64 = 2_000_000;
-
-/// How far the time of day may be from the wall clocks before it is set again, in milliseconds. The clocks of
-/// other nodes are read over the network, and that late.
-pub const DAY_TOLERANCE_MS: u64 = 250;
 
 /// How long a new leader after a stop of the whole cluster waits for the clocks of all voters.
 pub const HEAR_VOTERS_LIMIT: Duration = Duration::from_secs(1);

@@ -6,7 +6,7 @@
 //! reclaimer's next [`ExtentFile::sync`].
 
 use crate::disk::{Disk, DiskFile, is_full, read_up_to, write_at};
-use crate::integrity::quarantine::quarantined_logs;
+use crate::segment::LOG_DIR;
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -108,6 +108,16 @@ impl ExtentFile {
         }
         Ok(())
     }
+}
+
+/// How many logs are in quarantine on this disk.
+fn quarantined_logs(disk: &dyn Disk) -> io::Result<u32> {
+    let prefix = format!("{LOG_DIR}.damaged-");
+    let names = disk.list("")?;
+    Ok(names
+        .iter()
+        .filter(|name| name.starts_with(&prefix))
+        .count() as u32)
 }
 
 fn unless_full<T>(result: io::Result<T>) -> io::Result<Option<T>> {

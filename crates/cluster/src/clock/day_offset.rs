@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use super::DAY_TOLERANCE_MS;
+/// How far the time of day may be from the wall clocks before it is set again, in milliseconds. The clocks of
+/// other nodes are read over the network, and that late.
+pub const DAY_TOLERANCE_MS: u64 = 250;
 
 /// Smaller steps are followed at once, in milliseconds. They arise when a clock is first synchronized, or a virtual machine
 /// was paused.

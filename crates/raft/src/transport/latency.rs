@@ -9,8 +9,6 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-use super::peers::Peers;
-
 /// How long a round trip counts.
 const WINDOW: Duration = Duration::from_secs(20);
 
@@ -101,20 +99,6 @@ impl Observed {
         let recurring = times.into_iter().nth_back(OUTLIERS);
         let ongoing = recurring.min(within(RECOVERY).max()).unwrap_or_default();
         self.estimate = round_trip.max(ongoing).min(ESTIMATE_MAX);
-    }
-}
-
-impl Peers {
-    /// The round trips to `node`; none if it is not a known peer.
-    pub(crate) fn latency(&self, node: u64) -> Latency {
-        let route = self.route(node);
-        route.map(|route| route.latency.clone()).unwrap_or_default()
-    }
-
-    /// The round trips to the slowest peer.
-    pub(crate) fn highest_latency(&self) -> Latency {
-        let latencies = self.nodes().into_iter().map(|node| self.latency(node));
-        latencies.max_by_key(Latency::estimate).unwrap_or_default()
     }
 }
 

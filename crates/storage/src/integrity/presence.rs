@@ -11,20 +11,14 @@ use crate::reclaim::names;
 use crate::segment::group_index::EntryAt;
 use crate::segment::markers::leader_at;
 use crate::types::{BodyName, GroupId, LogId};
-use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 /// One check reports so many missing bodies; the next finds more when these are repaired.
 const REPORTED_MAX: usize = 65_536;
 
-/// Whether bodies are missing, by group and incarnation. The lock is held during a check, and taken before `state`.
-#[derive(Default)]
-pub(crate) struct Presence(Mutex<BTreeMap<(GroupId, u64), bool>>);
-
 impl Shared {
     /// Whether the replica lacks bodies that it needs.
     pub(crate) fn lacks_bodies(&self, group: GroupId) -> bool {
-        let mut checked = lock(&self.presence.0);
+        let mut checked = lock(&self.missing_bodies);
         let incarnation = self.state().incarnation(group);
         let lacks = checked.entry((group, incarnation));
         *lacks.or_insert_with(|| self.report_missing_bodies(group, incarnation))
@@ -32,7 +26,7 @@ impl Shared {
 
     /// Checks the replicas that have not been found complete yet.
     pub(crate) fn check_presence(&self, groups: &[GroupId]) {
-        lock(&self.presence.0).retain(|_, lacks| !*lacks);
+        lock(&self.missing_bodies).retain(|_, lacks| !*lacks);
         for group in groups {
             self.lacks_bodies(*group);
         }
@@ -40,14 +34,16 @@ impl Shared {
 
     /// Whether a check has found bodies missing.
     pub(crate) fn is_known_to_lack_bodies(&self) -> bool {
-        lock(&self.presence.0).values().any(|lacks| *lacks)
+        lock(&self.missing_bodies).values().any(|lacks| *lacks)
     }
 
     fn report_missing_bodies(&self, group: GroupId, incarnation: u64) -> bool {
         let Some(checkpoint) = self.pin(group, incarnation) else {
             return false;
         };
-        let missing = self.missing_bodies(group, checkpoint).unwrap_or_default();
+        let missing = self
+            .find_missing_bodies(group, checkpoint)
+            .unwrap_or_default();
         self.unpin(group, incarnation, checkpoint);
         let lacks = !missing.is_empty() && self.state().incarnation(group) == incarnation;
         if lacks {
@@ -57,7 +53,7 @@ impl Shared {
     }
 
     /// `None` if the checkpoint cannot be read.
-    fn missing_bodies(&self, group: GroupId, checkpoint: LogId) -> Option<Vec<BodyName>> {
+    fn find_missing_bodies(&self, group: GroupId, checkpoint: LogId) -> Option<Vec<BodyName>> {
         let named = names(self, group, checkpoint)?;
         let live = LiveSet::new(&named.live);
         let policy = Policy::KeepLive {

@@ -20,16 +20,6 @@ pub fn is_quarantined(disk: &dyn Disk) -> io::Result<bool> {
     Ok(disk.list("")?.iter().any(|name| name == MARK))
 }
 
-/// How many logs are in quarantine on this disk.
-pub(crate) fn quarantined_logs(disk: &dyn Disk) -> io::Result<u32> {
-    let prefix = format!("{LOG_DIR}.damaged-");
-    let names = disk.list("")?;
-    Ok(names
-        .iter()
-        .filter(|name| name.starts_with(&prefix))
-        .count() as u32)
-}
-
 /// The cluster knows of all replicas that were lost here. Durable on return.
 pub fn acknowledge_loss(disk: &dyn Disk) -> io::Result<()> {
     match disk.remove(MARK) {

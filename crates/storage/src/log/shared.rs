@@ -9,13 +9,13 @@ use crate::disk::Disk;
 use crate::disk::space::DiskSpace;
 use crate::extent::ExtentFile;
 use crate::integrity::damage::{DamageLedger, Finding};
-use crate::integrity::presence::Presence;
 use crate::log::signal::Signal;
 use crate::log::state::{Change, Pending, Queue, State};
 use crate::segment::files::Files;
 use crate::segment::{Heat, SectionCache};
 use crate::stats::{Counters, DamageCounts, LogStats};
 use crate::types::{Done, GroupId, LogId, Work};
+use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -29,7 +29,8 @@ pub(crate) struct Shared {
     pub(crate) work: Work,
     pub(crate) counters: Counters,
     pub(crate) damage: DamageLedger,
-    pub(crate) presence: Presence,
+    /// Whether a check found bodies missing, by group and incarnation. Held during a check, and taken before `state`.
+    pub(crate) missing_bodies: Mutex<BTreeMap<(GroupId, u64), bool>>,
     pub(crate) sections: SectionCache,
     pub(crate) writer_signal: Arc<Signal>,
     pub(crate) reclaim_signal: Signal,
@@ -75,7 +76,7 @@ impl Shared {
             work,
             counters: Counters::default(),
             damage,
-            presence: Presence::default(),
+            missing_bodies: Mutex::default(),
             writer_signal: Arc::default(),
             reclaim_signal: Signal::default(),
             scrub_signal: Signal::default(),
