@@ -138,7 +138,7 @@ const RUNBOOKS = [
   {
     signs: ["encryption_pending"],
     manual: "encryption.md#enable-it",
-    steps: ["Start the named nodes with this release, or replace them. Queues can be created from then on."],
+    steps: ["Start the named nodes with this release, or replace them."],
   },
   {
     signs: ["policy_mistake"],
