@@ -6,7 +6,7 @@ use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Range;
 use std::time::Duration;
 
-use futures_util::future::{join, join_all, join3, join4};
+use futures_util::future::{join, join_all, join4};
 use hikyaku_backup::{Backup, Repository, RestoreOptions};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -58,12 +58,12 @@ pub fn run(seed: u64) -> Outcome {
 }
 
 async fn run_source(client: Client, mut admin: Admin) -> Source {
-    join3(
-        inbox::create(client.clone()),
-        rules::create(client.clone()),
-        rules::create_scheduled(client.clone(), "cron(* * * * ? *)"),
-    )
-    .await;
+    // A tick reaches all of its targets or none only if they exist.
+    let scheduled = async {
+        inbox::create(client.clone()).await;
+        rules::create_scheduled(client.clone(), "cron(* * * * ? *)").await;
+    };
+    join(scheduled, rules::create(client.clone())).await;
     let (mut inbox, created) = (Inbox::new(&client), client.now());
     let (repository, is_over) = (Repository::in_memory(), Cell::new(false));
     let seed = admin.rng.random();
