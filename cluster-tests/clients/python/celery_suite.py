@@ -21,8 +21,9 @@ workers = []
 
 def start_worker():
     worker = subprocess.Popen(
-        [sys.executable, "-m", "celery", "--app", "celery_tasks", "worker", "--pool", "prefork",
-         "--concurrency", "2", "--without-gossip", "--without-mingle", "--loglevel", "WARNING"],
+        # One process: Celery sends a retry before it stores the state RETRY, which could otherwise overwrite the retry's result.
+        [sys.executable, "-W", "ignore", "-m", "celery", "--quiet", "--app", "celery_tasks", "worker", "--pool", "prefork",
+         "--concurrency", "1", "--without-gossip", "--without-mingle", "--loglevel", "WARNING"],
         cwd=os.path.dirname(os.path.abspath(__file__)),
         # A group of its own: the pool's processes end with it.
         start_new_session=True,
@@ -109,4 +110,5 @@ class DeadWorkers(unittest.TestCase):
 
 if __name__ == "__main__":
     signal.signal(signal.SIGTERM, give_up)
-    unittest.main(verbosity=int(os.environ.get("VERBOSITY", "1")))
+    # After one timeout the others would outlast the suite's limit, which hides the cause.
+    unittest.main(verbosity=2, failfast=True)

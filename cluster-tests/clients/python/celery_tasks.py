@@ -26,7 +26,7 @@ app.conf.update(
     task_default_queue="work",
     # SQS has no broadcast, which remote control needs.
     worker_enable_remote_control=False,
-    worker_prefetch_multiplier=2,
+    worker_prefetch_multiplier=4,
 )
 
 
