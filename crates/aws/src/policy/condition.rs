@@ -12,6 +12,7 @@ use std::cmp::Ordering;
 
 use super::fault::PolicyFault;
 use super::key::{Found, Key, Kind, NamedKey, is_service_key};
+use super::principal::without_path;
 use super::request::PolicyRequest;
 use super::text::PolicyText;
 use super::{moment, pattern};
@@ -239,7 +240,12 @@ fn comparison(
         return Ok(Test::Undecidable);
     }
     let operand = |value: &String| {
-        let operand = operand(comparison, value, version);
+        let operand = match key {
+            Key::Named(NamedKey::PrincipalArn) if !value.contains("${") => {
+                operand(comparison, &without_path(value), version)
+            }
+            _ => operand(comparison, value, version),
+        };
         operand.ok_or_else(|| PolicyFault::value("Condition", value))
     };
     Ok(Test::Compare {

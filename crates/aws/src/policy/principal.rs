@@ -7,8 +7,10 @@
 //! A statement that names an account, by its digits or by its root, applies to the root and, through
 //! the account, to all its users: a Deny applies to them too, an Allow only together with an Allow
 //! in their own policy. A statement that names a user, or everyone, applies directly, and so does one that
-//! names a session or its role.
+//! names a session or its role. Users and roles have no path here, so the path in an ARN is ignored: within an account,
+//! the name alone identifies them at AWS too.
 
+use std::borrow::Cow;
 use std::fmt;
 
 use super::fault::PolicyFault;
@@ -173,6 +175,8 @@ enum Named {
     Account(AccountId),
     /// By ARN.
     Identity(String),
+    /// An assumed role without a session name, by the ARN of the role. It is no principal, so it only counts in a Deny.
+    AnySession(String),
     Service(String),
     /// An identity of another provider; no request here comes from one.
     Elsewhere,
@@ -199,7 +203,11 @@ impl NamedPrincipals {
     pub(super) fn identities(&self) -> impl Iterator<Item = &str> {
         self.0.iter().filter_map(|named| match named {
             Named::Identity(arn) => Some(&**arn),
-            Named::Everyone | Named::Account(_) | Named::Service(_) | Named::Elsewhere => None,
+            Named::Everyone
+            | Named::Account(_)
+            | Named::AnySession(_)
+            | Named::Service(_)
+            | Named::Elsewhere => None,
         })
     }
 
@@ -208,8 +216,8 @@ impl NamedPrincipals {
         self.0.len()
     }
 
-    /// How they apply to a principal; the most direct way counts.
-    pub(super) fn reach(&self, principal: &Principal) -> Reach {
+    /// How they apply to a principal; the most direct way counts. `is_denied` says that they are those whom a Deny names.
+    pub(super) fn reach(&self, principal: &Principal, is_denied: bool) -> Reach {
         let reach = |named: &Named| match named {
             Named::Everyone => Reach::Direct,
             Named::Account(account) if *account != principal.account => Reach::None,
@@ -217,8 +225,13 @@ impl NamedPrincipals {
             Named::Account(_) => Reach::Direct,
             Named::Identity(arn) if principal.role_arn() == Some(arn.as_str()) => Reach::Direct,
             Named::Identity(arn) if *arn == principal.to_string() => Reach::Direct,
+            Named::AnySession(role) if is_denied && principal.role_arn() == Some(role.as_str()) => {
+                Reach::Direct
+            }
             Named::Service(name) if principal.service == Some(name) => Reach::Direct,
-            Named::Identity(_) | Named::Service(_) | Named::Elsewhere => Reach::None,
+            Named::Identity(_) | Named::AnySession(_) | Named::Service(_) | Named::Elsewhere => {
+                Reach::None
+            }
         };
         self.0.iter().map(reach).max().unwrap_or(Reach::None)
     }
@@ -241,9 +254,29 @@ fn parse(name: &str) -> Option<Named> {
         ("iam", None) if identity == "root" => Some(Named::Account(account)),
         // A wildcard in an ARN would look as if it worked; AWS refuses it as well.
         _ if identity.contains(['*', '?']) || identity.ends_with('/') => None,
-        ("iam", Some("user" | "role")) | ("sts", Some("assumed-role" | "federated-user")) => {
-            Some(Named::Identity(name.to_owned()))
+        ("iam", Some("user" | "role")) => Some(Named::Identity(without_path(name).into_owned())),
+        ("sts", Some("assumed-role"))
+            if let Some(role) = identity.strip_prefix("assumed-role/")
+                && !role.contains('/') =>
+        {
+            let name = role.to_owned();
+            Some(Named::AnySession(RoleArn { account, name }.to_string()))
         }
+        ("sts", Some("assumed-role" | "federated-user")) => Some(Named::Identity(name.to_owned())),
         _ => None,
+    }
+}
+
+/// The ARN of a user or role without its path. Any other text, and a name with a wildcard, stay as they are.
+pub(super) fn without_path(arn: &str) -> Cow<'_, str> {
+    let parts = arn.split_once('/').zip(arn.rsplit_once('/'));
+    match parts {
+        Some(((start, _), (_, name)))
+            if (start.ends_with(":role") || start.ends_with(":user"))
+                && !name.contains(['*', '?']) =>
+        {
+            format!("{start}/{name}").into()
+        }
+        _ => arn.into(),
     }
 }
