@@ -206,6 +206,11 @@ const CASES: &[Case] = &[
         expected: Expected::Kept,
     },
     Case {
+        name: "long::scenario_an_accepted_step_and_its_correction_keep_durations_and_schedules",
+        run: clocks::a_step_is_accepted_and_corrected,
+        expected: Expected::Kept,
+    },
+    Case {
         name: "long::scenario_a_clock_that_stood_still_during_an_outage_shortens_no_delay",
         run: clocks::a_clock_stood_still_during_an_outage,
         expected: Expected::Kept,

@@ -234,13 +234,18 @@ impl LogClock {
         let led = self.with_day_offset(|offset, clocks, now| {
             let offset_ms = offset.current_ms()?;
             let latest_ms = match offset.doubt(clocks, now) {
-                Some(TimeDoubt::HeldStep { .. }) => clocks.median_ms,
                 Some(TimeDoubt::NoMajority { .. }) => clocks.latest_ms,
-                None => offset_ms,
+                // If a step is accepted, deadlines move with it.
+                Some(TimeDoubt::HeldStep { .. }) | None => offset_ms,
             };
             Some((offset_ms, latest_ms.max(offset_ms).abs_diff(offset_ms)))
         });
         led.flatten().unwrap_or_else(|| (self.day_offset_ms(), 0))
+    }
+
+    /// Whether this process has seen the time of day follow a step of the wall clocks. It cannot have seen an outage.
+    pub fn has_stepped(&self) -> bool {
+        self.lock().day_offset.has_stepped()
     }
 
     /// Why the time of day may be wrong; `None` on a follower.

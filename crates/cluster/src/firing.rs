@@ -33,6 +33,7 @@ impl Firing {
             (AfterTick::Postpone { .. }, Ok(())) | (_, Err(EmitError::BacklogFull(_))) => {
                 &self.postponed
             }
+            (AfterTick::Reschedule { .. }, _) => return,
             (_, Ok(())) => &self.fired,
             (_, Err(EmitError::Stale | EmitError::Early | EmitError::Repeated)) => return,
         };

@@ -25,6 +25,9 @@ const DATED_HEAD_VERSION: u8 = 2;
 /// Adds the format level after the time of day.
 const LEVEL_HEAD_VERSION: u8 = 3;
 
+/// Has the same fields, and says that the time of day changes because the wall clocks stepped.
+const STEP_HEAD_VERSION: u8 = 4;
+
 /// The latest log time an entry may carry, in the 25th century: a message's stamp has 44 bits.
 pub const LATEST_LOG_TIME: u64 = (1 << 44) - (1 << 40);
 
@@ -331,7 +334,7 @@ fields! { VisibilityChange { handle, timeout_ms } }
 /// If the log time is beyond [`LATEST_LOG_TIME`] or there are more messages than an entry can name.
 /// Such a head in the log would be refused by every replica for ever.
 pub fn encode_head(now: u64, commands: &[Command]) -> Vec<u8> {
-    write_head(now, None, None, commands)
+    write_head(HEAD_VERSION, now, None, None, commands)
 }
 
 /// Like [`encode_head`], and says how far the time of day is ahead of the log time from this entry
@@ -340,7 +343,7 @@ pub fn encode_head(now: u64, commands: &[Command]) -> Vec<u8> {
 /// # Panics
 /// As [`encode_head`].
 pub fn encode_dated_head(now: u64, day_offset_ms: i64, commands: &[Command]) -> Vec<u8> {
-    write_head(now, Some(day_offset_ms), None, commands)
+    write_head(DATED_HEAD_VERSION, now, Some(day_offset_ms), None, commands)
 }
 
 /// Like [`encode_dated_head`], and raises the partition's format level, starting with these commands.
@@ -357,10 +360,40 @@ pub fn encode_head_with_level(
         level.supports(Feature::PartitionLevel) && level <= FormatLevel::LATEST,
         "a leader logs only a level that it can apply"
     );
-    write_head(now, Some(day_offset_ms), Some(level), commands)
+    write_head(
+        LEVEL_HEAD_VERSION,
+        now,
+        Some(day_offset_ms),
+        Some(level),
+        commands,
+    )
+}
+
+/// Like [`encode_head_with_level`], when the time of day changes by a step of the wall clocks, in which no time has passed.
+///
+/// # Panics
+/// As [`encode_head`], and if the level lacks [`Feature::ClockSteps`].
+pub fn encode_step_head(
+    now: u64,
+    day_offset_ms: i64,
+    level: FormatLevel,
+    commands: &[Command],
+) -> Vec<u8> {
+    assert!(
+        level.supports(Feature::ClockSteps) && level <= FormatLevel::LATEST,
+        "every replica can read the head"
+    );
+    write_head(
+        STEP_HEAD_VERSION,
+        now,
+        Some(day_offset_ms),
+        Some(level),
+        commands,
+    )
 }
 
 fn write_head(
+    version: u8,
     now: u64,
     day_offset_ms: Option<i64>,
     level: Option<FormatLevel>,
@@ -374,11 +407,7 @@ fn write_head(
         message_count(commands) <= ORDINAL_LIMIT as usize,
         "a batch has far fewer messages than there are ordinals"
     );
-    let mut writer = Writer::versioned(match day_offset_ms {
-        None => HEAD_VERSION,
-        Some(_) if level.is_some() => LEVEL_HEAD_VERSION,
-        Some(_) => DATED_HEAD_VERSION,
-    });
+    let mut writer = Writer::versioned(version);
     writer.number(now);
     if let Some(offset_ms) = day_offset_ms {
         writer.signed(offset_ms);
@@ -399,6 +428,8 @@ pub(crate) struct Head {
     pub now: u64,
     /// The time of day minus log time, milliseconds, when it changes with this entry.
     pub day_offset_ms: Option<i64>,
+    /// Whether it changes because the wall clocks stepped, and not because the partition was stopped.
+    pub is_step: bool,
     /// The format level, when it rises with this entry.
     pub level: Option<FormatLevel>,
     pub commands: Vec<Command>,
@@ -417,7 +448,7 @@ pub fn is_dated_head(head: &[u8]) -> bool {
 
 pub(crate) fn read_head(head: &[u8]) -> Result<Head, DecodeError> {
     let version = head.first().copied().unwrap_or(HEAD_VERSION);
-    let known = version.clamp(HEAD_VERSION, LEVEL_HEAD_VERSION);
+    let known = version.clamp(HEAD_VERSION, STEP_HEAD_VERSION);
     let mut reader = Reader::versioned(head, known)?;
     let now = reader.number("log time")?;
     if now > LATEST_LOG_TIME {
@@ -428,7 +459,7 @@ pub(crate) fn read_head(head: &[u8]) -> Result<Head, DecodeError> {
         _ => None,
     };
     let level = match known {
-        LEVEL_HEAD_VERSION => Some(FormatLevel::read(&mut reader, "format level")?),
+        LEVEL_HEAD_VERSION.. => Some(FormatLevel::read(&mut reader, "format level")?),
         _ => None,
     };
     let commands = Vec::read(&mut reader, "command")?;
@@ -439,6 +470,7 @@ pub(crate) fn read_head(head: &[u8]) -> Result<Head, DecodeError> {
     Ok(Head {
         now,
         day_offset_ms,
+        is_step: known == STEP_HEAD_VERSION,
         level,
         commands,
     })

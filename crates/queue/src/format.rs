@@ -86,6 +86,9 @@ features! {
     14 WebIdentity: "The metadata stores issuers and IAM roles.",
     15 PlanHistory: "A tenant records when its plan changed, for its usage records.",
     15 LabelErasure: "The labels of a deleted tenant can be erased.",
+    16 ClockSteps: "Long delays and histories keep their durations when the wall clocks step, and ticks resume after a step back.",
+    16 GrantRecords: "The metadata records each change and removal of a grant, and a role does not trust a namesake of its issuer.",
+    16 EncryptedTargets: "The inputs and templates of rule targets can be encrypted.",
 }
 
 impl FormatLevel {
@@ -119,6 +122,7 @@ impl FormatLevel {
             13 => Some("0.12.0"),
             14 => Some("0.13.0"),
             15 => Some("0.14.0"),
+            16 => Some("0.15.0"),
             _ => None,
         }
     }

@@ -43,7 +43,7 @@ pub use batch::{BATCH_SIZE_MAX, RECEIVE_BYTES, SQS_BATCH_SIZE, batch_weight};
 pub use codec::DecodeError;
 pub use command::{
     ChosenMessage, Command, LATEST_LOG_TIME, Operation, VisibilityChange, decode_head,
-    encode_dated_head, encode_head, encode_head_with_level, is_dated_head,
+    encode_dated_head, encode_head, encode_head_with_level, encode_step_head, is_dated_head,
 };
 pub use descriptor::{
     DeduplicationScope, Descriptor, MoveOrder, Paused, QueueKind, QueueState, Redrive,
@@ -65,6 +65,7 @@ pub use outbox::flows::Flow;
 pub use outbox::statistics::{DeliveryCounts, StatisticsPage, SubscriptionStatus};
 pub use outbox::{Item, Outboxes};
 pub use partition::Partition;
+pub use partition::clock_steps::STEP_MS_MAX;
 pub use replay::{ReplayItem, ReplayOrder, ReplayPage, ReplayProgress, ReplayState, ReplayStep};
 pub use reply::{
     ChangeVisibilityError, DeleteError, Delivery, Effects, ExpiryReason, MoveObstacle, Origin,

@@ -30,7 +30,8 @@ pub struct Timer {
 pub struct Tick {
     /// The scheduled time, which identifies it.
     pub at_ms: u64,
-    /// When it fires: later than scheduled in a flexible window, or after a postponement.
+    /// When it fires: later than scheduled in a flexible window, or after a postponement. Earlier after a step back of the wall
+    /// clocks, which asks the leader for an [`AfterTick::Reschedule`].
     pub due_ms: u64,
 }
 
@@ -120,6 +121,11 @@ pub enum AfterTick {
         /// See [`Tick::due_ms`].
         due_ms: u64,
     },
+    /// It does not fire, and gets another tick.
+    Reschedule {
+        /// See [`Timer::next`].
+        next: Tick,
+    },
 }
 
 /// Selects timers of a slice.
@@ -184,5 +190,5 @@ fields! { TimerPage { timers, has_more, total, day_ms } }
 
 variants!(TimerCondition { 1 => Any, 2 => Absent, 3 => Present, 4 => Version(version), });
 variants!(TimerError { 1 => Exists, 2 => NotFound, 3 => Changed, 4 => TooMany, });
-variants!(AfterTick { 1 => Advance { fired_ms, next }, 2 => Delete, 3 => Postpone { due_ms }, });
+variants!(AfterTick { 1 => Advance { fired_ms, next }, 2 => Delete, 3 => Postpone { due_ms }, 4 => Reschedule { next }, });
 variants!(TimerQuery { 1 => Key(key), 2 => Page { prefix, after, is_enabled, max }, });

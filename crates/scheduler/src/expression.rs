@@ -71,6 +71,15 @@ impl Expression {
         matches!(self.0, Kind::Rate { .. })
     }
 
+    /// An origin with the same ticks as `origin_ms` that also has those before it, for clocks that were set back.
+    #[must_use]
+    pub fn earliest_origin(&self, origin_ms: u64) -> u64 {
+        match self.0 {
+            Kind::Rate { period_ms } => origin_ms % period_ms,
+            Kind::At(_) | Kind::Cron(_) => 0,
+        }
+    }
+
     /// The first tick after `after_ms`. The first tick of a rate is the second of `origin_ms`.
     #[must_use]
     pub fn next_after(&self, after_ms: u64, origin_ms: u64, zone: &Zone) -> Option<u64> {

@@ -17,6 +17,8 @@ pub struct Timetable {
     zone: Zone,
     /// The first tick of a rate. No tick is earlier.
     start_ms: u64,
+    /// The same for the ticks that follow another. It is earlier if only the time of writing has set the start.
+    earliest_ms: u64,
     /// Every tick is due before it.
     end_ms: u64,
     window_ms: u64,
@@ -44,6 +46,9 @@ impl Schedule {
         };
         Ok(Timetable {
             arn: arn.to_string(),
+            earliest_ms: self
+                .start_ms
+                .map_or_else(|| expression.earliest_origin(start_ms), |_| start_ms),
             expression,
             zone: Zone::parse(&self.timezone).map_err(UnreadableSchedule::because)?,
             start_ms,
@@ -65,30 +70,28 @@ impl Timetable {
             true => 0,
             false => now_ms,
         };
-        self.next_after(after_ms.max(last_fired_ms.unwrap_or(0)))
+        self.next_after(after_ms.max(last_fired_ms.unwrap_or(0)), self.start_ms)
     }
 
     /// The tick after one that fires now, without those that are too late. `None` if the schedule is complete.
     #[must_use]
     pub fn after(&self, fired_tick_ms: u64, now_ms: u64) -> Option<Tick> {
-        self.next_after(resume_after(
-            fired_tick_ms,
-            now_ms.saturating_sub(self.window_ms),
-        ))
+        let after_ms = resume_after(fired_tick_ms, now_ms.saturating_sub(self.window_ms));
+        self.next_after(after_ms, self.earliest_ms)
     }
 
     /// The tick at exactly this time, if there is one.
     #[must_use]
     pub fn at(&self, tick_ms: u64) -> Option<Tick> {
-        self.next_after(tick_ms.saturating_sub(1))
+        self.next_after(tick_ms.saturating_sub(1), self.start_ms)
             .filter(|tick| tick.tick_ms == tick_ms)
     }
 
-    fn next_after(&self, after_ms: u64) -> Option<Tick> {
-        let after_ms = after_ms.max(self.start_ms.saturating_sub(1));
+    fn next_after(&self, after_ms: u64, start_ms: u64) -> Option<Tick> {
+        let after_ms = after_ms.max(start_ms.saturating_sub(1));
         let tick_ms = self
             .expression
-            .next_after(after_ms, self.start_ms, &self.zone)
+            .next_after(after_ms, start_ms, &self.zone)
             .filter(|tick_ms| *tick_ms < self.end_ms)?;
         let delay_ms = match self.window_ms.min(self.end_ms - tick_ms) {
             0 => 0,

@@ -95,6 +95,13 @@ impl PendingTicks {
         Self(expected.collect())
     }
 
+    /// Removes the ticks that a wrong time has fired; there must be some.
+    pub async fn discard_arrived(client: &Client) {
+        let mut inbox = Inbox::new(client);
+        inbox.drain(&[]).await;
+        assert!(!inbox.arrivals.is_empty());
+    }
+
     /// Lets the machines sleep until the next ticks are due, and expects those.
     pub async fn expect_next(mut self, client: Client) -> Self {
         let next = self.0.iter().map(|tick| tick.due).min();

@@ -14,6 +14,7 @@ use crate::runner::Outcome;
 use crate::site::Topology;
 
 const HOUR: Duration = Duration::from_hours(1);
+const STEP_HOLD: Duration = Duration::from_mins(10);
 const DELAY: Duration = Duration::from_mins(30);
 
 /// Longer than histories and archives are kept.
@@ -53,6 +54,39 @@ pub fn most_clocks_run_ahead(seed: u64) -> Outcome {
     delayed.expect_when_due(&mut cluster);
     let client = cluster.client(router);
     cluster.call(router, async move |_, _| {
+        Some(ticks.expect_next(client).await)
+    });
+    cluster.finish()
+}
+
+/// All clocks run far ahead for longer than a step is held, and are then corrected for as long.
+pub fn a_step_is_accepted_and_corrected(seed: u64) -> Outcome {
+    let topology = Topology::THREE_REPLICAS;
+    let router = topology.router();
+    let mut cluster = Driver::new(seed, topology);
+    let histories = Histories::write(&mut cluster, router);
+    let client = cluster.client(router);
+    let ticks = cluster.call(router, async move |_, _| {
+        Some(PendingTicks::hourly(client, 401 * 24).await)
+    });
+    let delayed = Delayed::send(&mut cluster);
+
+    let group = cluster.random_group();
+    let (leader, followers) = cluster.roles(group);
+    for step_ms in [STEP_MS, -STEP_MS] {
+        for node in followers.iter().chain([&leader]) {
+            cluster.jump_clock(*node, step_ms);
+        }
+        delayed.watch(&mut cluster);
+        cluster.sleep(STEP_HOLD);
+        delayed.watch(&mut cluster);
+    }
+
+    histories.replay(&mut cluster, leader);
+    delayed.expect_when_due(&mut cluster);
+    let client = cluster.client(router);
+    cluster.call(router, async move |_, _| {
+        PendingTicks::discard_arrived(&client).await;
         Some(ticks.expect_next(client).await)
     });
     cluster.finish()

@@ -5,15 +5,13 @@
 
 use std::time::Duration;
 
+use hikyaku_queue::STEP_MS_MAX;
+
 /// How far the time of day may be from the wall clocks before it is set again, in milliseconds. The clocks of
 /// other nodes are read over the network, and that late.
 pub const DAY_TOLERANCE_MS: u64 = 250;
 
-/// Smaller steps are followed at once, in milliseconds. They arise when a clock is first synchronized, or a virtual machine
-/// was paused.
-pub const STEP_MS_MAX: u64 = 30_000;
-
-/// How long a larger step has to last before it is accepted.
+/// How long a step of more than [`STEP_MS_MAX`] has to last before it is accepted.
 pub const STEP_HOLD: Duration = Duration::from_secs(600);
 
 /// What the wall clocks of a group's replicas show, as differences from log time in milliseconds.
@@ -34,16 +32,6 @@ pub enum TimeDoubt {
     NoMajority { spread_ms: u64 },
 }
 
-impl TimeDoubt {
-    /// How far the time of day may be off, in milliseconds.
-    pub fn error_ms(self) -> u64 {
-        match self {
-            Self::HeldStep { by_ms, .. } => by_ms.unsigned_abs(),
-            Self::NoMajority { spread_ms } => spread_ms,
-        }
-    }
-}
-
 #[derive(Default)]
 pub struct DayOffset {
     offset_ms: Option<i64>,
@@ -51,6 +39,8 @@ pub struct DayOffset {
     is_confirmed: bool,
     /// The offset of a step that is held, and the elapsed time at which it was first seen.
     step: Option<(i64, Duration)>,
+    /// Whether a step was accepted since this process started.
+    has_stepped: bool,
 }
 
 impl DayOffset {
@@ -62,9 +52,21 @@ impl DayOffset {
         self.offset_ms.filter(|_| self.is_confirmed)
     }
 
+    pub fn has_stepped(&self) -> bool {
+        self.has_stepped
+    }
+
     /// Takes an offset that a leader or an operator has confirmed.
     pub fn confirm(&mut self, offset_ms: i64) {
-        (self.offset_ms, self.is_confirmed, self.step) = (Some(offset_ms), true, None);
+        self.set(offset_ms);
+        (self.is_confirmed, self.step) = (true, None);
+    }
+
+    fn set(&mut self, offset_ms: i64) {
+        let confirmed = self.confirmed_ms();
+        self.has_stepped |=
+            confirmed.is_some_and(|before_ms| before_ms.abs_diff(offset_ms) > STEP_MS_MAX);
+        self.offset_ms = Some(offset_ms);
     }
 
     /// Returns the offset of a leader that reads these clocks at the elapsed time `now`.
@@ -82,8 +84,9 @@ impl DayOffset {
             }
             Some(_) | None => median_ms,
         };
+        self.set(offset_ms);
         self.is_confirmed |= clocks.latest_ms.abs_diff(clocks.earliest_ms) <= STEP_MS_MAX;
-        *self.offset_ms.insert(offset_ms)
+        offset_ms
     }
 
     /// The doubt that remains after [`Self::follow`] with the same arguments.

@@ -1,4 +1,6 @@
-use super::day_offset::{STEP_HOLD, STEP_MS_MAX};
+use hikyaku_queue::STEP_MS_MAX;
+
+use super::day_offset::STEP_HOLD;
 use super::*;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -143,13 +145,13 @@ fn a_large_step_is_held_until_it_has_lasted_or_is_accepted() {
                 accepted_in: Duration::from_millis(1),
             };
             assert_eq!((clock.day_offset_ms(), clock.doubt()), (0, Some(doubt)));
-            let margin_ms = step_ms.max(0).unsigned_abs();
-            assert_eq!(clock.day_offset_and_margin_ms(), (0, margin_ms));
+            assert!(!clock.has_stepped());
             match is_accepted {
                 true => clock.accept_wall_clocks(),
                 false => hands.pass(1),
             }
             assert_eq!((clock.day_offset_ms(), clock.doubt()), (step_ms, None));
+            assert!(clock.has_stepped());
         }
     }
 }

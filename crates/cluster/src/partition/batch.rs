@@ -3,7 +3,7 @@
 use bytes::{BufMut, Bytes, BytesMut};
 use hikyaku_queue::{
     Command, FormatLevel, Operation, SHORT_DELAY_MAX_MS, encode_dated_head, encode_head,
-    encode_head_with_level,
+    encode_head_with_level, encode_step_head,
 };
 
 use super::call::Call;
@@ -39,6 +39,8 @@ pub struct EntryTime {
     pub sets_day: bool,
     /// The format level, if the entry has to raise it in the machine.
     pub sets_level: Option<FormatLevel>,
+    /// The format level, if that difference changes by a step of the wall clocks.
+    pub step_at_level: Option<FormatLevel>,
 }
 
 /// The delays of an operation's messages that end by the time of day, in ms.
@@ -80,7 +82,9 @@ impl Batch {
                 }
             }
         }
-        let head = if let Some(level) = time.sets_level {
+        let head = if let Some(level) = time.step_at_level {
+            encode_step_head(time.now_ms, time.day_offset_ms, level, &commands)
+        } else if let Some(level) = time.sets_level {
             encode_head_with_level(time.now_ms, time.day_offset_ms, level, &commands)
         } else if time.sets_day {
             encode_dated_head(time.now_ms, time.day_offset_ms, &commands)
@@ -172,6 +176,7 @@ mod tests {
         day_margin_ms: 0,
         sets_day: false,
         sets_level: None,
+        step_at_level: None,
     };
 
     type Waiting = oneshot::Receiver<Result<Answered, SubmitError>>;

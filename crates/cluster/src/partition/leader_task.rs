@@ -2,6 +2,7 @@
 
 mod admission;
 mod answers;
+mod entry_time;
 mod forced;
 mod memory;
 mod proposing;
@@ -17,14 +18,11 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
-use hikyaku_queue::{
-    Command, Descriptor, Feature, FormatLevel, Operation, Outcome, PartitionId, QueueId, RequestId,
-};
+use hikyaku_queue::{Command, Descriptor, Operation, Outcome, PartitionId, QueueId, RequestId};
 use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode, until_tick, when_woken};
 use tokio::sync::{Notify, mpsc, watch};
 use tokio::time::Instant;
 
-use super::batch::EntryTime;
 use super::busy_queues::{BusyQueue, SendRates};
 use super::call::{Call, SubmitError, own_call};
 use super::cancelled_receives::CancelledReceives;
@@ -39,7 +37,7 @@ use super::return_path::ToLeader;
 use super::timer_rounds::TimerRounds;
 use super::unconfirmed_deliveries::ReturnPath;
 use super::waiting_calls::WaitingCalls;
-use crate::clock::{DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LogClock};
+use crate::clock::{HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LogClock};
 use crate::firing::Firing;
 use crate::limits::memory_budget::MemoryShare;
 use crate::limits::refusals::Refusals;
@@ -499,7 +497,7 @@ impl LeaderTask {
             let is_crowded =
                 self.message_rates.latest().is_busy() || state_bytes > CROWDED_STATE_BYTES;
             self.crowded.store(is_crowded, Ordering::Relaxed);
-            if self.serving && (due || self.is_space_entry_due(now)) {
+            if self.serving && (due || self.has_unlogged_jump() || self.is_space_entry_due(now)) {
                 let command = self.own_command(QueueId(0), Operation::Housekeep);
                 self.enqueue(own_call(command));
             }
@@ -535,32 +533,6 @@ impl LeaderTask {
                 .ok();
             }
         });
-    }
-
-    /// Log time and time of day now. Messages keep the machine's difference between the two until it is too
-    /// far from the wall clocks.
-    fn entry_time(&self) -> EntryTime {
-        let now_ms = self.now_ms();
-        let (known_ms, logged) = self.group.with_machine(|machine| {
-            let machine = &machine.0;
-            (machine.day_offset_ms(u64::MAX), machine.format_level())
-        });
-        let (wanted_ms, day_margin_ms) = self.clock.day_offset_and_margin_ms();
-        let is_far = known_ms.abs_diff(wanted_ms) > DAY_TOLERANCE_MS;
-        let level = self.catalogue.formats().min(FormatLevel::LATEST);
-        if logged > level {
-            // The catalogue lags, or the metadata was recovered from a replica that missed the raise.
-            self.catalogue.formats_raised(logged.0);
-        }
-        let is_dated = logged.supports(Feature::WallClockTime);
-        let raises = level > logged && level.supports(Feature::PartitionLevel);
-        EntryTime {
-            now_ms,
-            day_offset_ms: if is_far { wanted_ms } else { known_ms },
-            day_margin_ms,
-            sets_day: (is_far || !is_dated) && level.supports(Feature::WallClockTime),
-            sets_level: raises.then_some(level),
-        }
     }
 
     fn now_ms(&self) -> u64 {

@@ -89,6 +89,7 @@ impl Batch {
                 batch.postponement = Some(format!("{}: {reason}", timer.key));
                 let late_ms = page.now_ms.saturating_sub(tick_ms);
                 let due_ms = page.now_ms + late_ms.clamp(POSTPONEMENT_MIN_MS, POSTPONEMENT_MAX_MS);
+                let due_ms = due_ms.max(tick_ms);
                 (Routed::default(), AfterTick::Postpone { due_ms })
             });
             routed.emission.guard = Some(TickGuard {

@@ -75,15 +75,18 @@ pub(super) fn definition(schedule: &RuleSchedule) -> Bytes {
     format!("\x01{} {}", schedule.since_ms, schedule.expression).into()
 }
 
-/// The first tick of a rule after this time, and after the rule was put.
+/// The first tick of a rule after this time, which precedes the rule if the clocks were set back.
 pub(super) fn tick_after(schedule: &RuleSchedule, after_ms: u64) -> Option<Tick> {
     let expression = Expression::parse_for_rule(&schedule.expression).ok()?;
-    let next_ms = expression.next_after(
-        after_ms.max(schedule.since_ms),
-        schedule.since_ms,
-        &Zone::UTC,
-    );
-    next_ms.map(Tick::at)
+    let origin_ms = expression.earliest_origin(schedule.since_ms);
+    expression
+        .next_after(after_ms, origin_ms, &Zone::UTC)
+        .map(Tick::at)
+}
+
+/// The first tick after the rule was put, and after the last one that fired under its name.
+fn first_tick(schedule: &RuleSchedule, last_tick_ms: u64) -> Option<Tick> {
+    tick_after(schedule, last_tick_ms.max(schedule.since_ms))
 }
 
 /// The buses whose home partition this node leads, with its term.
@@ -144,7 +147,7 @@ async fn update_timer(
         condition,
         size_bytes: 0,
         is_enabled: true,
-        next: tick_after(
+        next: first_tick(
             schedule,
             timer.and_then(|timer| timer.last_tick_ms).unwrap_or(0),
         ),
@@ -174,7 +177,7 @@ mod tests {
 
     #[test]
     fn a_rate_counts_from_the_put() {
-        let ticks = [0, 66_999, 67_000].map(|after_ms| tick_after(&every_minute(), after_ms));
+        let ticks = [0, 66_999, 67_000].map(|after_ms| first_tick(&every_minute(), after_ms));
         assert_eq!(
             ticks,
             [67_000, 67_000, 127_000].map(|at_ms| Some(Tick::at(at_ms)))

@@ -36,6 +36,7 @@ impl<'a> DueTick<'a> {
         now_ms: u64,
     ) -> Result<Self, TickError> {
         let name = &*stored.timer.key;
+        let fired_ms = tick_ms.min(now_ms);
         let (schedule, next) = if source.role() == QueueRole::Bus {
             let rule = node.catalogue().rule(source.descriptor.id, name);
             let schedule = rule.as_deref().and_then(rule_timers::active_schedule);
@@ -44,7 +45,7 @@ impl<'a> DueTick<'a> {
             let schedule = schedule.ok_or(TickError::RuleChanged)?;
             (
                 None,
-                rule_timers::tick_after(schedule, resume_after(tick_ms, now_ms)),
+                rule_timers::tick_after(schedule, resume_after(fired_ms, now_ms)),
             )
         } else {
             let schedule =
@@ -53,7 +54,7 @@ impl<'a> DueTick<'a> {
             let next = schedule
                 .timetable(&arn)
                 .map_err(|_| TickError::Unreadable)?
-                .after(tick_ms, now_ms);
+                .after(fired_ms, now_ms);
             (
                 Some(schedule),
                 next.map(|next| Tick {
@@ -63,6 +64,10 @@ impl<'a> DueTick<'a> {
             )
         };
         let then = match (&schedule, next) {
+            // The wall clocks were set back.
+            _ if tick_ms > now_ms => AfterTick::Reschedule {
+                next: next.unwrap_or(Tick::at(tick_ms)),
+            },
             (Some(schedule), None) if schedule.deletes_after_completion => AfterTick::Delete,
             _ => AfterTick::Advance {
                 fired_ms: tick_ms,
@@ -80,6 +85,7 @@ impl<'a> DueTick<'a> {
     /// Its payloads and their destinations.
     pub async fn route(&self, routing: &Routing<'_>) -> Result<Routed, RoutingError> {
         match &self.schedule {
+            _ if matches!(self.then, AfterTick::Reschedule { .. }) => Ok(Routed::default()),
             Some(schedule) => {
                 routing
                     .schedule_tick(self.name, schedule, self.tick_ms)

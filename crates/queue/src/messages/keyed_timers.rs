@@ -104,6 +104,18 @@ impl KeyedTimers {
         }
     }
 
+    /// Forgets the ticks that fired after a wall-clock time, and makes all later ticks due at it, for the leader to compute them again.
+    pub fn rewind(&mut self, day_ms: u64) {
+        for (key, packed) in self.by_key.clone().iter() {
+            let mut timer = packed.unpack(key);
+            timer.last_tick_ms.take_if(|tick_ms| *tick_ms > day_ms);
+            if let Some(tick) = timer.next.as_mut().filter(|_| timer.is_enabled) {
+                tick.due_ms = tick.due_ms.min(day_ms);
+            }
+            self.insert(timer);
+        }
+    }
+
     pub fn next_due(&self) -> Option<u64> {
         self.by_due.first().map(|((due_ms, _), ())| *due_ms)
     }

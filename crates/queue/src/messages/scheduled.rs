@@ -100,6 +100,19 @@ impl ScheduledMessages {
         self.by_name.update_all(|it| it.ttl_seconds = 0);
     }
 
+    /// Moves the due times with a step of the time of day.
+    pub fn follow_step(&mut self, step_ms: i64) {
+        let by_day = &mut self.by_due[Clock::Day as usize];
+        for ((due, name), ()) in std::mem::take(by_day).iter() {
+            let due = due.saturating_add_signed(step_ms);
+            by_day.insert((due, name), ());
+            self.by_name
+                .get_mut(name)
+                .expect("a due message exists")
+                .due = due;
+        }
+    }
+
     pub fn group(&self, name: PackedName) -> Option<&str> {
         self.groups.get(&name).map(|it| &**it)
     }

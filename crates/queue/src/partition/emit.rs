@@ -56,6 +56,11 @@ impl Partition {
                 self.postpone(queue, timer, tick, due_ms);
                 return Ok(());
             }
+            AfterTick::Reschedule { next } => {
+                let next = Some(next);
+                self.keyed_timers_mut(queue).insert(Timer { next, ..timer });
+                return Ok(());
+            }
         };
         if day_ms < tick.due_ms.max(fired_ms) {
             return Err(EmitError::Early);

@@ -12,6 +12,7 @@ mod agenda;
 mod backup;
 mod checkpoint;
 mod chosen;
+pub mod clock_steps;
 mod dead_letters;
 mod emit;
 mod forced;
@@ -132,6 +133,7 @@ impl Partition {
         let Head {
             now,
             day_offset_ms,
+            is_step,
             level,
             commands,
         } = read_head(head)?;
@@ -144,10 +146,10 @@ impl Partition {
             index,
             now: self.applied.now.max(now),
         };
-        if let Some(offset_ms) = day_offset_ms {
-            self.time_of_day.set(self.applied.now, offset_ms);
-        }
         self.logged_level = self.logged_level.max(level);
+        if let Some(offset_ms) = day_offset_ms {
+            self.set_time_of_day(offset_ms, is_step);
+        }
         self.garbage.clear();
         let mut budget = commands.len() * REQUESTS_FORGOTTEN_PER_COMMAND;
         self.requests.forget_expired(self.applied.now, &mut budget);

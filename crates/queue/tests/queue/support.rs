@@ -125,6 +125,13 @@ impl Queue {
         self.partition.apply_entry(self.index, &head).unwrap();
     }
 
+    /// Logs that the wall clocks have stepped, so that the time of day is this far ahead of log time.
+    pub fn step_day(&mut self, now: u64, day_offset_ms: i64) {
+        self.index += 1;
+        let head = hikyaku_queue::encode_step_head(now, day_offset_ms, FormatLevel::LATEST, &[]);
+        self.partition.apply_entry(self.index, &head).unwrap();
+    }
+
     /// Runs timers as a leader does, until nothing is due. Returns how many commands that took.
     pub fn run_timers(&mut self, now: u64) -> usize {
         let offset_ms = self.partition.day_offset_ms(now);

@@ -154,6 +154,11 @@ impl Model {
         let (fired_ms, next) = match guard.then {
             AfterTick::Advance { fired_ms, next } => (fired_ms, next),
             AfterTick::Delete => (tick.at_ms, None),
+            AfterTick::Reschedule { next } => {
+                timer.next = Some(next);
+                self.store(timer);
+                return Ok(());
+            }
             AfterTick::Postpone { due_ms } => {
                 timer.next = Some(Tick {
                     due_ms: due_ms.max(tick.due_ms),

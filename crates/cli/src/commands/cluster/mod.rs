@@ -52,8 +52,9 @@ enum Command {
     Finalize(Finalize),
     /// Accept the time that most nodes' clocks show, without the usual wait of 10 minutes.
     ///
-    /// Use it when the status reports `time_uncertain` and the clocks were right to jump. After a step ahead, delays and ticks that
-    /// are due by the new time fire at once, and histories are trimmed. This cannot be undone.
+    /// Use it when the status reports `time_uncertain` and the clocks were right to jump. After a step ahead, the ticks that
+    /// are due by the new time fire at once, which cannot be undone. Until a cluster is finalized at 0.15, long delays end too, and
+    /// histories are trimmed.
     AcceptTime,
     /// Bootstrap a single-node cluster without waiting for the node's peers.
     ///

@@ -21,7 +21,7 @@ const SHORT_QUEUE_MESSAGES: u64 = 1_000;
 /// A long delay is rejected while the time of day may be further off, because it could end that much too late.
 const DELAY_ERROR_MAX_MS: u64 = 2 * 60 * 60 * 1_000;
 
-/// The router retries after it, until its time is over.
+/// No majority of the nodes is reachable, or agrees on the time. The router retries after it, until its time is over.
 const NO_MAJORITY: SubmitError = SubmitError::NotLeader {
     leader_node: None,
     no_effect: true,
@@ -37,7 +37,7 @@ impl LeaderTask {
             });
             return;
         }
-        if self.must_wait(&mut call) {
+        if self.must_wait(&mut call) && !self.has_answer(&call) {
             return call.refuse(NO_MAJORITY);
         }
         if let Operation::ReturnUnread { receive, .. } = call.command.operation {
@@ -86,7 +86,7 @@ impl LeaderTask {
         match &mut call.command.operation {
             Operation::Receive { .. } => self.is_cut_off && self.check_cut_off(),
             send @ (Operation::Send { .. } | Operation::Deliver(_)) => {
-                let is_far_off = |doubt: TimeDoubt| doubt.error_ms() > DELAY_ERROR_MAX_MS;
+                let is_far_off = |doubt| matches!(doubt, TimeDoubt::NoMajority { spread_ms } if spread_ms > DELAY_ERROR_MAX_MS);
                 long_delays(send).next().is_some() && self.clock.doubt().is_some_and(is_far_off)
             }
             _ => false,

@@ -1,0 +1,155 @@
+//! Long delays, histories and keyed timers when the time of day jumps.
+
+use hikyaku_queue::{
+    AfterTick, Feature, FormatLevel, Operation, PutTimer, PutTimers, QueueKind, Reply, Tick,
+    encode_step_head,
+};
+
+use crate::keyed_timers::{TARGET, emit, items, tick_of, timer_at};
+use crate::options::{HISTORY, LONG_DELAYS, with};
+use crate::support::{DAY, HOUR, MINUTE, QUEUE, Queue, message};
+
+/// The log time at which the tests begin, so that the time of day can fall.
+const START: u64 = 100 * DAY;
+const AHEAD: i64 = DAY.cast_signed();
+
+/// Why the time of day changes, and its new offset.
+#[derive(Debug, Clone, Copy)]
+enum Change {
+    Step(i64),
+    Restart(i64),
+}
+use Change::{Restart, Step};
+
+fn queue_at(level: FormatLevel) -> Queue {
+    let mut queue = Queue::with_options(QueueKind::Standard, &[LONG_DELAYS, HISTORY]);
+    queue.set_level_and_day(START, level, 0);
+    queue
+}
+
+fn apply_changes(queue: &mut Queue, now: u64, changes: &[Change]) {
+    for (now, change) in (now..).zip(changes) {
+        match *change {
+            Step(offset_ms) => queue.step_day(now, offset_ms),
+            Restart(offset_ms) => {
+                queue.set_level_and_day(now, queue.partition.format_level(), offset_ms)
+            }
+        }
+        queue.reopen();
+    }
+}
+
+fn history_length(queue: &mut Queue, now: u64) -> usize {
+    queue.run_timers(now);
+    queue.partition.export_history(QUEUE).count()
+}
+
+#[test]
+fn a_step_head_is_pinned() {
+    assert_eq!(
+        encode_step_head(5, -2, Feature::ClockSteps.level(), &[]),
+        [4, 5, 3, 16, 0]
+    );
+}
+
+#[test]
+fn only_an_outage_shortens_a_long_delay() {
+    let hour = HOUR.cast_signed();
+    for (changes, left) in [
+        (&[Step(AHEAD)][..], 3 * HOUR),
+        (&[Step(-AHEAD)], 3 * HOUR),
+        (&[Step(AHEAD), Restart(0)], 3 * HOUR),
+        (&[Restart(-AHEAD), Step(0)], 3 * HOUR),
+        (&[Restart(-AHEAD), Restart(0)], 3 * HOUR),
+        (&[Restart(hour)], 2 * HOUR),
+        (&[Step(-AHEAD), Restart(hour)], 2 * HOUR),
+    ] {
+        let mut queue = queue_at(FormatLevel::LATEST);
+        queue.send_messages(START, vec![with("delayed", 1, None, Some(3 * HOUR))]);
+        apply_changes(&mut queue, START + MINUTE, changes);
+        for (now, counts) in [(START + left - 1, (0, 0, 1)), (START + left, (1, 0, 0))] {
+            queue.run_timers(now);
+            assert_eq!(queue.counts(now), counts, "{changes:?}");
+        }
+    }
+}
+
+#[test]
+fn a_level_without_steps_keeps_its_due_times() {
+    let mut queue = queue_at(Feature::LabelErasure.level());
+    queue.send_messages(START, vec![with("delayed", 1, None, Some(3 * HOUR))]);
+    apply_changes(&mut queue, START + MINUTE, &[Restart(-AHEAD)]);
+    queue.run_timers(START + DAY);
+    assert_eq!(queue.counts(START + DAY), (0, 0, 1));
+}
+
+#[test]
+fn a_history_is_kept_for_its_time_across_a_step() {
+    for changes in [
+        &[Step(AHEAD)][..],
+        &[Step(AHEAD), Step(0)],
+        &[Restart(-AHEAD), Step(0)],
+    ] {
+        let mut queue = queue_at(FormatLevel::LATEST);
+        queue.send_messages(START, vec![message("before")]);
+        apply_changes(&mut queue, START + MINUTE, changes);
+        queue.send_messages(START + 2 * MINUTE, vec![message("after")]);
+        let times = [HOUR - 1, HOUR, HOUR + 2 * MINUTE - 1, HOUR + 2 * MINUTE];
+        assert_eq!(
+            times.map(|time| history_length(&mut queue, START + time)),
+            [2, 1, 1, 0],
+            "{changes:?}"
+        );
+    }
+}
+
+#[test]
+fn a_long_step_back_has_future_ticks_computed_again() {
+    let ahead = |step: u64| {
+        let mut queue = queue_at(FormatLevel::LATEST);
+        queue.step_day(START, step.cast_signed());
+        let timer = |key, is_enabled| PutTimer {
+            is_enabled,
+            last_tick_ms: Some(START + step),
+            ..timer_at(key, START + step + MINUTE)
+        };
+        let timers = vec![timer("disabled", false), timer("enabled", true)];
+        queue.apply_to(
+            START,
+            QUEUE,
+            Operation::PutTimers(PutTimers {
+                timers,
+                timers_max: None,
+            }),
+        );
+        apply_changes(&mut queue, START + 1, &[Restart(0)]);
+        queue
+    };
+    let queue = ahead(15 * MINUTE);
+    assert!(
+        queue
+            .partition
+            .next_ticks()
+            .eq([(START + 16 * MINUTE, QUEUE)])
+    );
+
+    let mut queue = ahead(DAY);
+    assert_eq!(
+        queue
+            .partition
+            .timer(QUEUE, "disabled")
+            .unwrap()
+            .last_tick_ms,
+        None
+    );
+    let due: Vec<_> = queue.partition.due_ticks(QUEUE, START + 1).collect();
+    assert_eq!((due.len(), due[0].last_tick_ms), (1, None));
+    let next = Tick::at(START + MINUTE);
+    let reschedule = emit(vec![tick_of(&due[0], AfterTick::Reschedule { next })], 10);
+    assert_eq!(
+        queue.apply_to(START + 1, QUEUE, reschedule),
+        Reply::Emitted(vec![Ok(())])
+    );
+    assert_eq!(items(&queue, TARGET), []);
+    assert!(queue.partition.next_ticks().eq([(next.at_ms, QUEUE)]));
+}
