@@ -1,8 +1,9 @@
-//! Keeps `prune` from deleting objects that a running `create` relies on.
+//! Keeps `prune` from deleting objects that a running `create` relies on, and backups that are being restored.
 //!
 //! Each writes a file and then looks for the other's, so at least one sees the other. Ages are measured by the store's
 //! clock. A file that is not renewed expires, so a killed command blocks nothing for long.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use object_store::ObjectMeta;
@@ -10,6 +11,7 @@ use object_store::path::Path;
 use tokio::time::{Instant, timeout};
 
 use crate::error::{BackupError, Result};
+use crate::object::Digest;
 use crate::repository::Repository;
 
 const LEASES: &str = "leases";
@@ -19,6 +21,9 @@ const LIFE: Duration = Duration::from_secs(300);
 const RENEWAL: Duration = Duration::from_secs(30);
 const TRUSTED: Duration = Duration::from_secs(200);
 
+/// The lease of a restore is not renewed. It outlasts an interruption, because only the same backup can finish the restore.
+const RESTORE_LIFE: Duration = Duration::from_hours(7 * 24);
+
 /// How long a release may take: a command that has given up on the store does not wait for it again.
 const RELEASE_LIMIT: Duration = Duration::from_secs(10);
 
@@ -27,6 +32,7 @@ const RELEASE_LIMIT: Duration = Duration::from_secs(10);
 pub(crate) enum Holder {
     Create,
     Prune,
+    Restore,
 }
 
 /// A lease on a location.
@@ -42,13 +48,42 @@ impl Holder {
         match self {
             Self::Create => "create-",
             Self::Prune => "prune-",
+            Self::Restore => "restore-",
+        }
+    }
+
+    fn life(self) -> Duration {
+        match self {
+            Self::Create | Self::Prune => LIFE,
+            Self::Restore => RESTORE_LIFE,
+        }
+    }
+
+    /// The command that it must not run beside. `prune` only spares the backup of a restore.
+    fn rival(self) -> Self {
+        match self {
+            Self::Create | Self::Restore => Self::Prune,
+            Self::Prune => Self::Create,
         }
     }
 }
 
 impl<'a> Lease<'a> {
     pub async fn take(repository: &'a Repository, holder: Holder) -> Result<Self> {
-        let name = format!("{LEASES}/{}{:032x}", holder.prefix(), fastrand::u128(..));
+        Self::take_named(repository, holder, &format!("{:032x}", fastrand::u128(..))).await
+    }
+
+    /// A repeated restore has the same `id`, so that it replaces and releases the lease of the interrupted one.
+    pub async fn take_for_restore(
+        repository: &'a Repository,
+        backup: &str,
+        id: Digest,
+    ) -> Result<Self> {
+        Self::take_named(repository, Holder::Restore, &format!("{backup}.{id}")).await
+    }
+
+    async fn take_named(repository: &'a Repository, holder: Holder, name: &str) -> Result<Self> {
+        let name = format!("{LEASES}/{}{name}", holder.prefix());
         let mut lease = Self {
             repository,
             holder,
@@ -93,14 +128,14 @@ impl<'a> Lease<'a> {
         })
     }
 
-    /// Whether a command of the other kind holds a lease. `prune` also deletes the expired ones.
+    /// Whether its rival holds a lease. `prune` also deletes the expired ones.
     pub async fn is_contested(&self) -> Result<bool> {
         let all = self.repository.list(LEASES).await?;
         let now = self.own(&all)?.last_modified;
         let mut is_contested = false;
         for lease in &all {
             let name = lease.location.filename().unwrap_or_default();
-            let holders = [Holder::Create, Holder::Prune];
+            let holders = [Holder::Create, Holder::Prune, Holder::Restore];
             let Some(holder) = holders.into_iter().find(|it| name.starts_with(it.prefix())) else {
                 continue;
             };
@@ -109,9 +144,9 @@ impl<'a> Lease<'a> {
                 .abs()
                 .to_std()
                 .unwrap_or_default()
-                < LIFE
+                < holder.life()
             {
-                is_contested |= holder != self.holder;
+                is_contested |= holder == self.holder.rival();
             } else if self.holder == Holder::Prune {
                 self.repository.delete(&lease.location).await?;
             }
@@ -119,7 +154,7 @@ impl<'a> Lease<'a> {
         Ok(is_contested)
     }
 
-    /// Waits until no command of the other kind holds a lease.
+    /// Waits until its rival holds no lease.
     pub async fn wait_for_others(&mut self, mut report: impl FnMut()) -> Result<()> {
         const PAUSE: Duration = Duration::from_secs(1);
         let deadline = Instant::now() + 4 * LIFE;
@@ -142,4 +177,17 @@ impl<'a> Lease<'a> {
             .await
             .ok();
     }
+}
+
+/// The ids of the backups that restores hold leases on.
+pub(crate) async fn backups_being_restored(repository: &Repository) -> Result<BTreeSet<String>> {
+    let leases = repository.list(LEASES).await?;
+    let backups = leases.iter().filter_map(|lease| {
+        let name = lease
+            .location
+            .filename()?
+            .strip_prefix(Holder::Restore.prefix())?;
+        Some(name.rsplit_once('.')?.0.to_owned())
+    });
+    Ok(backups.collect())
 }

@@ -10,7 +10,7 @@ use tokio::time::timeout_at;
 use crate::access::retention::take_needed;
 use crate::create::pack_index::{INDEXES, pack_of};
 use crate::error::{BackupError, Result};
-use crate::lease::{Holder, Lease};
+use crate::lease::{Holder, Lease, backups_being_restored};
 use crate::manifest::Backup;
 use crate::repository::{Repository, absent};
 
@@ -40,6 +40,8 @@ pub struct Pruned {
     pub kept: usize,
     /// The ids of those that remain only because their revocations, keys or policies apply to another.
     pub kept_for_access: Vec<String>,
+    /// The ids of those that remain because a restore of them is running or unfinished.
+    pub kept_for_restore: Vec<String>,
     /// The size of the deleted objects, unless the bucket keeps them.
     pub freed_bytes: u64,
     /// The size of the deleted objects that a versioned bucket keeps as noncurrent versions.
@@ -75,7 +77,14 @@ async fn delete(
     lease: &mut Lease<'_>,
 ) -> Result<Pruned> {
     let is_deferred = lease.is_contested().await?;
-    let (pruned, unused) = survey(repository, retention).await?;
+    let (pruned, unused) = loop {
+        let (pruned, unused) = survey(repository, retention).await?;
+        // A restore may have begun meanwhile.
+        let restoring = backups_being_restored(repository).await?;
+        if !pruned.deleted.iter().any(|id| restoring.contains(id)) {
+            break (pruned, unused);
+        }
+    };
     for id in &pruned.deleted {
         repository.delete(&Backup::path(id)).await?;
     }
@@ -145,7 +154,8 @@ async fn survey(repository: &Repository, retention: &Retention) -> Result<(Prune
     let in_use = latest
         .values()
         .flat_map(|it| &it.manifest.contents.unfinished_restores);
-    let in_use: BTreeSet<_> = in_use.collect();
+    let mut in_use: BTreeSet<_> = in_use.cloned().collect();
+    in_use.extend(backups_being_restored(repository).await?);
     let window = backups.last().zip(retention.within_ms);
     let window_start_ms = window
         .map(|(last, within_ms)| last.manifest.estimated_start_ms().saturating_sub(within_ms));
@@ -156,12 +166,11 @@ async fn survey(repository: &Repository, retention: &Retention) -> Result<(Prune
         let newer = intact.entry(&manifest.cluster).or_default();
         let start_ms = manifest.started_at_ms.max(manifest.estimated_start_ms());
         let is_recent = since_ms.is_some_and(|since_ms| start_ms >= since_ms);
-        if *newer >= retention.last
-            && !is_recent
-            && is_selected(backup)
-            && !in_use.contains(&backup.id)
-        {
-            pruned.deleted.insert(0, backup.id.clone());
+        if *newer >= retention.last && !is_recent && is_selected(backup) {
+            match in_use.contains(&backup.id) {
+                true => pruned.kept_for_restore.insert(0, backup.id.clone()),
+                false => pruned.deleted.insert(0, backup.id.clone()),
+            }
             continue;
         }
         *newer +=

@@ -26,10 +26,12 @@ pub struct Repository {
     pub(crate) location: Location,
     pub(crate) store: Arc<dyn ObjectStore>,
     is_versioned: AtomicBool,
+    /// Tells the operator something while a command runs.
+    pub(crate) note: fn(&str),
 }
 
 impl Repository {
-    /// Opens a location. With `creates`, a missing directory is created. `note` is told when requests are retried.
+    /// Opens a location. With `creates`, a missing directory is created. `note` gets warnings that cannot wait for a result.
     ///
     /// # Errors
     /// If there is no such directory, or S3 is not configured.
@@ -38,6 +40,7 @@ impl Repository {
         Ok(Self {
             location,
             store,
+            note,
             is_versioned: AtomicBool::new(false),
         })
     }
@@ -47,6 +50,7 @@ impl Repository {
         Self {
             location: Location::Directory("memory".into()),
             store: Arc::new(object_store::memory::InMemory::new()),
+            note: |_| {},
             is_versioned: AtomicBool::new(false),
         }
     }

@@ -25,12 +25,14 @@ mod coded;
 mod command;
 mod ensure;
 mod entry;
+mod grant;
 mod machine;
 mod placement;
 mod reconcile;
 mod record;
 mod reply;
 mod requests;
+mod rollback;
 mod state;
 
 pub use catalogue::record::{Record, RecordKey, Update};
@@ -83,6 +85,7 @@ pub use command::replica::replica_promoted::ReplicaPromoted;
 pub use command::replica::replica_removed::ReplicaRemoved;
 pub use command::replica::start_move::{StartMove, StartMoveError};
 pub use command::restore::error::RestoreError;
+pub use command::restore::grant::{GrantChange, MergeGrant};
 pub use command::restore::identity::RestoreIdentity;
 pub use command::restore::queue::{FinishRestore, RestoreQueue};
 pub use command::restore::rule::RestoreRule;
@@ -113,6 +116,8 @@ pub use command::topic::subscribe::Subscribe;
 pub use command::topic::update_topic::UpdateTopic;
 pub use command::{Command, TypedCommand};
 pub use entry::{Envelope, decode_entry, encode_entry};
+pub use grant::decide::{Claim, Verdict, decide};
+pub use grant::{Grant, GrantKind, Parent};
 pub use hikyaku_queue::{Feature, FormatLevel};
 pub use machine::{Metadata, Outcome};
 pub use placement::balancer::observed::{Observed, PlacementLimits};
@@ -131,6 +136,7 @@ pub use record::certificate::CertificateRecord;
 pub use record::cluster::{ClusterRecord, ClusterSettings};
 pub use record::event_source::{DEFAULT_SOURCE_NAME, SourceKind};
 pub use record::fingerprint::Fingerprint;
+pub use record::grant::{GrantKey, GrantRecord, GrantVersion, Standing, digest_of_text};
 pub use record::hidden::QueueRole;
 pub use record::iam_role::{
     IAM_ROLES_PER_TENANT_MAX, IamRoleKey, IamRoleRecord, IamRoleSettings, SESSION_SECONDS,
@@ -178,7 +184,9 @@ pub use record::tenant_settings::{
 };
 pub use record::token::{TOKENS_MAX, TokenDigest, TokenRecord, TokenRole};
 pub use reply::Reply;
+pub use rollback::plan_revocations;
 pub use state::changes::{Changes, Difference};
+pub use state::former_grants::FORMER_GRANTS_PER_TENANT_MAX;
 pub use state::idempotency_keys::{
     Affected, IDEMPOTENCY_KEYS_PER_TENANT_MAX, IDEMPOTENCY_WINDOW_MS, IdempotencyKey,
 };

@@ -106,6 +106,7 @@ impl Metadata {
             self.requests.keep(request_id, not_after, reply);
         }
         self.state.update_outdated(updates);
+        self.state.record_grant_changes();
         Outcome {
             reply,
             changed: self.state.records.queues.keys_after(before),

@@ -120,7 +120,7 @@ pub enum Reply {
     TopicChanged(Result<u64, TopicError>),
     /// To `AddCertificate`.
     CertificateAdded(Result<(), TopicError>),
-    /// To `RestoreTenant`, `RestoreSubscription`, `RestoreRule` and `RestoreIdentity`.
+    /// To `RestoreTenant`, `RestoreSubscription`, `RestoreRule`, `RestoreIdentity` and `MergeGrant`.
     RecordRestored(Result<(), RestoreError>),
     /// To `RestoreQueue`.
     QueueRestored(Result<QueueId, RestoreError>),

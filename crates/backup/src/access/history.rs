@@ -1,13 +1,11 @@
-//! The latest state of every tenant and queue in the backups of each cluster.
+//! Reads what the backups in a location show of each cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 
-use chrono::NaiveDateTime;
 use futures_util::{StreamExt, stream};
-use hikyaku_metadata::{QueueRecord, Records, TenantId, TenantRecord};
+use hikyaku_metadata::Records;
 
-use super::identity_history::{IdentityHistory, snapshots};
+use super::cluster_history::{ClusterHistory, News};
 use crate::catalogue;
 use crate::error::{BackupError, Result};
 use crate::manifest::Backup;
@@ -19,37 +17,10 @@ pub(crate) struct History {
     pub(super) clusters: BTreeMap<u128, ClusterHistory>,
     /// The position of each backup in the list, by its id.
     pub(super) positions: BTreeMap<String, usize>,
-    /// The backups that are the latest of their cluster, or the latest with one of its tenants or queues.
+    /// The backups that are the latest of their cluster, or the latest with one of its tenants or grants.
     pub(super) sources: BTreeSet<String>,
     /// The backups whose catalogue cannot be read, each with its cluster and the reason.
     pub(super) unreadable: BTreeMap<String, (u128, String)>,
-}
-
-/// What the backups of one cluster show.
-#[derive(Default)]
-pub(super) struct ClusterHistory {
-    pub id: u128,
-    /// The position of its latest backup.
-    pub position: usize,
-    /// When that ended, in ms since the epoch.
-    pub finished_at_ms: u64,
-    /// Each tenant as it last was before any deletion.
-    pub living: BTreeMap<TenantId, Arc<TenantRecord>>,
-    pub deleted: BTreeMap<TenantId, Arc<TenantRecord>>,
-    pub queues: BTreeMap<QueueIdentity, Arc<QueueRecord>>,
-    /// Empty unless some backup has an issuer or role, or has had one.
-    pub identities: IdentityHistory,
-    /// The names of its internal queues, with their times of creation.
-    journals: BTreeMap<String, u64>,
-    /// The id of the earliest backup that queues of each tenant were restored from.
-    restored_from: BTreeMap<TenantId, String>,
-}
-
-/// What a restore keeps of a queue, unlike its id: the owner, the name and the time of creation.
-pub(super) type QueueIdentity = (TenantId, String, u64);
-
-pub(super) fn identity(queue: &QueueRecord) -> QueueIdentity {
-    (queue.tenant, queue.name.clone(), queue.created_at_ms)
 }
 
 /// A cluster's id as a lineage stores it.
@@ -58,72 +29,82 @@ pub(crate) fn cluster_number(hexadecimal: &str) -> u128 {
 }
 
 impl History {
-    /// Reads the catalogues of backups, which are given oldest first. An object that several share is read once.
+    /// Reads the catalogues of backups, which are given oldest first.
     pub async fn read(repository: &Repository, backups: &[&Backup]) -> Result<Self> {
-        let (mut history, mut seen) = (Self::default(), BTreeSet::new());
-        let (mut parts, mut next_starts_ms) = (Vec::new(), BTreeMap::new());
-        for (position, Backup { id, manifest, .. }) in backups.iter().copied().enumerate().rev() {
+        let mut history = Self::default();
+        let with_parents = history.read_parts(repository, backups).await?;
+        history
+            .read_catalogues(repository, backups, &with_parents)
+            .await?;
+        Ok(history)
+    }
+
+    /// Adds what the target of a restore knows now.
+    pub(super) fn add_target(&mut self, id: u128, records: &Records) {
+        let cluster = self.clusters.entry(id).or_default();
+        if cluster.id != id {
+            (cluster.id, cluster.position) = (id, usize::MAX);
+        }
+        cluster.add_current(records);
+    }
+
+    /// Reads each object once. Returns the backups that are the last with a tenant, topic or bus.
+    async fn read_parts<'a>(
+        &mut self,
+        repository: &Repository,
+        backups: &[&'a Backup],
+    ) -> Result<BTreeSet<&'a str>> {
+        let (mut parts, mut seen, mut next_starts_ms) =
+            (Vec::new(), BTreeSet::new(), BTreeMap::new());
+        for (position, backup) in backups.iter().copied().enumerate().rev() {
+            let Backup { id, manifest } = backup;
             let cluster = cluster_number(&manifest.cluster);
-            history.positions.insert(id.clone(), position);
-            history.clusters.entry(cluster).or_insert_with(|| {
-                history.sources.insert(id.clone());
-                ClusterHistory {
-                    id: cluster,
-                    position,
-                    finished_at_ms: manifest.finished_at_ms,
-                    ..ClusterHistory::default()
-                }
+            self.positions.insert(id.clone(), position);
+            self.clusters.entry(cluster).or_insert_with(|| {
+                self.sources.insert(id.clone());
+                let mut history = ClusterHistory::default();
+                (history.id, history.position, history.finished_at_ms) =
+                    (cluster, position, manifest.finished_at_ms);
+                history
             });
             let next_start_ms = next_starts_ms.insert(cluster, manifest.started_at_ms);
             let overlaps = next_start_ms.is_some_and(|at_ms| at_ms < manifest.finished_at_ms);
             for object in &manifest.catalogue {
                 if seen.insert((cluster, *object)) {
-                    parts.push(((id, cluster, overlaps), *object));
+                    parts.push(((backup, cluster, overlaps), *object));
                 }
             }
         }
         let mut parts = stream::iter(parts)
             .map(async |(source, object)| (source, catalogue::part(repository, object).await))
             .buffered(CONCURRENT_READS);
-        let mut has_identities = false;
-        while let Some(((id, cluster, overlaps), part)) = parts.next().await {
-            match part {
-                Ok(records) => {
-                    has_identities |= !(records.issuers.by_key().is_empty()
-                        && records.iam_roles.by_key().is_empty()
-                        && records.provenance.by_key().is_empty());
-                    if history
-                        .clusters
-                        .entry(cluster)
-                        .or_default()
-                        .add_earlier(&records, overlaps)
-                    {
-                        history.sources.insert(id.clone());
-                    }
-                }
-                Err(error @ BackupError::Store(_)) => return Err(error),
-                Err(error) => {
-                    _ = history
-                        .unreadable
-                        .insert(id.clone(), (cluster, error.to_string()))
-                }
-            }
+        let mut with_parents = BTreeSet::new();
+        while let Some(((backup, cluster, overlaps), part)) = parts.next().await {
+            let Some(records) = self.unless_unreadable(backup, part)? else {
+                continue;
+            };
+            let news = self.clusters.entry(cluster).or_default().add_part(
+                &records,
+                overlaps,
+                backup.manifest.finished_at_ms,
+            );
+            self.sources
+                .extend((news > News::None).then(|| backup.id.clone()));
+            with_parents.extend((news == News::Parents).then_some(backup.id.as_str()));
         }
-        if has_identities {
-            history.read_identities(repository, backups).await?;
-        }
-        Ok(history)
+        Ok(with_parents)
     }
 
-    /// Reads the latest catalogue of each cluster again, and the last one with each tenant that was deleted since.
-    async fn read_identities(
+    /// Reads the latest catalogue of each cluster as a whole, and those of `with_parents`.
+    async fn read_catalogues(
         &mut self,
         repository: &Repository,
         backups: &[&Backup],
+        with_parents: &BTreeSet<&str>,
     ) -> Result<()> {
-        for cluster in self.clusters.values_mut() {
+        for cluster in Vec::from_iter(self.clusters.keys().copied()) {
             let mut own = backups.to_vec();
-            own.retain(|backup| cluster_number(&backup.manifest.cluster) == cluster.id);
+            own.retain(|backup| cluster_number(&backup.manifest.cluster) == cluster);
             // Of two backups that overlap, the one that ends last has read the catalogue last.
             for next in 1..own.len() {
                 let (first, second) = (&own[next - 1].manifest, &own[next].manifest);
@@ -131,117 +112,46 @@ impl History {
                     own.swap(next - 1, next);
                 }
             }
-            for Backup { id, manifest } in own.into_iter().rev() {
-                let known = &mut cluster.identities;
-                let may_add = (self.sources.contains(id) || !self.unreadable.is_empty())
-                    && cluster
-                        .living
-                        .keys()
-                        .any(|tenant| !known.contains_key(&Some(*tenant)));
-                if !known.is_empty() && !may_add {
+            let mut is_needed = true;
+            for backup in own.into_iter().rev() {
+                if !is_needed && !with_parents.contains(backup.id.as_str()) {
                     continue;
                 }
-                let records = match catalogue::of_backup(repository, manifest).await {
-                    Ok(records) => records,
-                    Err(error @ BackupError::Store(_)) => return Err(error),
-                    Err(error) => {
-                        self.unreadable
-                            .insert(id.clone(), (cluster.id, error.to_string()));
-                        continue;
-                    }
-                };
-                for (owner, snapshot) in snapshots(&records, cluster.id, manifest.finished_at_ms) {
-                    known.entry(owner).or_insert(snapshot);
+                let read = catalogue::of_backup(repository, &backup.manifest).await;
+                let records = self.unless_unreadable(backup, read)?;
+                // The previous backup takes the place of an unreadable one.
+                is_needed = records.is_none();
+                if let Some(records) = records {
+                    self.clusters
+                        .entry(cluster)
+                        .or_default()
+                        .add_catalogue(&records, backup.manifest.finished_at_ms);
+                    self.sources.insert(backup.id.clone());
                 }
-                self.sources.insert(id.clone());
             }
+            self.clusters
+                .entry(cluster)
+                .or_default()
+                .add_grants_of_tenants();
         }
         Ok(())
     }
-}
 
-impl ClusterHistory {
-    /// Adds the records that no later backup has, and returns whether there were any. A backup that `overlaps` the next
-    /// may have read the catalogue after it. Revisions do not decide otherwise, because a forced recovery can lower them.
-    fn add_earlier(&mut self, records: &Records, overlaps: bool) -> bool {
-        let is_newer = |revision: u64, known: Option<u64>| {
-            known.is_none_or(|known| overlaps && revision > known)
-        };
-        let mut is_changed = false;
-        for (id, tenant) in records.tenants.by_key() {
-            let is_latest = is_newer(
-                tenant.revision,
-                self.tenant(*id).map(|known| known.revision),
-            );
-            if is_latest {
-                self.deleted.remove(id);
-            }
-            let tenants = match tenant.state.is_gone() {
-                true if is_latest => &mut self.deleted,
-                false
-                    if is_newer(
-                        tenant.revision,
-                        self.living.get(id).map(|known| known.revision),
-                    ) =>
-                {
-                    &mut self.living
-                }
-                true | false => continue,
-            };
-            tenants.insert(*id, tenant.clone());
-            is_changed = true;
-        }
-        for queue in records.queues.by_key().values() {
-            if queue.tenant == TenantId::SYSTEM {
-                self.journals
-                    .insert(queue.name.clone(), queue.created_at_ms);
-                continue;
-            }
-            let identity = identity(queue);
-            if is_newer(
-                queue.revision,
-                self.queues.get(&identity).map(|known| known.revision),
-            ) {
-                self.queues.insert(identity, queue.clone());
-                is_changed = true;
-            }
-            if let Some(origin) = queue.restore_origin()
-                && self
-                    .restored_from
-                    .get(&queue.tenant)
-                    .is_none_or(|earliest| origin.backup < *earliest)
-            {
-                self.restored_from.insert(queue.tenant, origin.backup);
+    /// Only an outage of the store is an error.
+    fn unless_unreadable(
+        &mut self,
+        backup: &Backup,
+        read: Result<Records>,
+    ) -> Result<Option<Records>> {
+        match read {
+            Ok(records) => Ok(Some(records)),
+            Err(error @ BackupError::Store(_)) => Err(error),
+            Err(error) => {
+                let cluster = cluster_number(&backup.manifest.cluster);
+                self.unreadable
+                    .insert(backup.id.clone(), (cluster, error.to_string()));
+                Ok(None)
             }
         }
-        is_changed
-    }
-
-    /// The latest record of a tenant.
-    pub fn tenant(&self, id: TenantId) -> Option<&TenantRecord> {
-        self.deleted
-            .get(&id)
-            .or(self.living.get(&id))
-            .map(Arc::as_ref)
-    }
-
-    /// When it got the journals of another cluster, which come with a restore of everything.
-    pub fn journals_restored_at_ms(&self, source: u128) -> Option<u64> {
-        let source = format!("{source:032x}");
-        let found = self
-            .journals
-            .iter()
-            .find(|(name, _)| name.contains(&source));
-        found.map(|(_, created_at_ms)| *created_at_ms)
-    }
-
-    /// For a tenant that was restored without a lineage: about when the copy of it was taken, in ms since the epoch.
-    pub fn copied_at_ms(&self, tenant: TenantId, source: u128) -> Option<u64> {
-        let end_of_second = |id: &String| {
-            let (time, _) = NaiveDateTime::parse_and_remainder(id, "%Y%m%dT%H%M%S").ok()?;
-            u64::try_from(time.and_utc().timestamp_millis() + 999).ok()
-        };
-        let of_backup = self.restored_from.get(&tenant).and_then(end_of_second);
-        of_backup.or_else(|| self.journals_restored_at_ms(source))
     }
 }

@@ -1,15 +1,17 @@
 //! The copies of one tenant in related clusters, and the access that they leave it.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use hikyaku_metadata::{
-    AccessKeyRecord, AccessKeyState, KeyRestrictions, KeyRing, Origin, TenantId, TenantRecord,
-    TenantState, Wrapper,
+    AccessKeyRecord, AccessKeyState, Grant, KeyRing, Origin, TenantId, TenantRecord, TenantState,
+    Wrapper,
 };
 
-use super::history::ClusterHistory;
+use super::cluster_history::ClusterHistory;
+use super::evidence::{Ruling, judge};
+use super::rulings::Rulings;
 use super::tenant::TenantAccess;
-use super::version::{Subject, Version, flag_in_force, value_in_force};
 
 /// A tenant in the clusters that count for a restore.
 pub(super) struct Relatives<'a> {
@@ -33,9 +35,10 @@ impl<'a> Relatives<'a> {
         others: &[&'a ClusterHistory],
     ) -> Option<Self> {
         let relative = |cluster: &'a ClusterHistory| {
-            cluster
+            let record = cluster
                 .tenant(tenant)
-                .map(|record| Relative { cluster, record })
+                .or(cluster.current.get(&tenant).map(Arc::as_ref))?;
+            Some(Relative { cluster, record })
         };
         let own = relative(own)?;
         let others = others.iter().copied().filter_map(relative);
@@ -45,12 +48,21 @@ impl<'a> Relatives<'a> {
     }
 
     /// Updates the state and the keys of a backup's record, and notes in `access` where they come from.
-    pub fn update(&self, record: &mut TenantRecord, access: &mut TenantAccess) {
-        for relative in &self.all {
+    pub fn update(
+        &self,
+        record: &mut TenantRecord,
+        access: &mut TenantAccess,
+        rulings: &mut Rulings,
+    ) {
+        for relative in self
+            .all
+            .iter()
+            .filter(|relative| relative.cluster.tenant(record.tenant).is_some())
+        {
             access.note_applied(relative.recorded());
         }
-        self.update_state(record, access);
-        self.update_access_keys(record, access);
+        self.update_state(record, access, rulings);
+        self.update_access_keys(record, access, rulings);
         if !record.ring.is_empty() {
             self.add_data_keys(&mut record.ring, access);
         }
@@ -89,57 +101,57 @@ impl<'a> Relatives<'a> {
         clusters.any(|other| other.id == cluster && other.position >= self.own.cluster.position)
     }
 
-    fn flag(
+    /// `holder` has the grant.
+    fn judge(
         &self,
-        subject: Subject<'_>,
-        values: impl Iterator<Item = (Relative<'a>, bool)>,
-    ) -> Option<Version<'a>> {
-        let versions: Vec<_> = values
-            .map(|(relative, is_set)| {
-                Version::of_flag(
-                    subject,
-                    is_set,
-                    relative.recorded(),
-                    &relative.record.lineage,
-                )
-            })
-            .collect();
-        flag_in_force(&versions, |cleared_in, set_in| {
-            set_in != self.own.cluster.id || self.may_grant(cleared_in)
-        })
+        grant: &Grant,
+        holder: Relative<'_>,
+        access: &mut TenantAccess,
+        rulings: &mut Rulings,
+    ) -> Option<Ruling> {
+        let clusters: Vec<_> = self.all.iter().map(|relative| relative.cluster).collect();
+        let ruling = judge(grant, &clusters, |cluster| match grant {
+            Grant::AccessKey(record, id) => self.living().any(|other| {
+                other.cluster.id == cluster.id && other.has_deleted(id, &record.keys[id], holder)
+            }),
+            _ => false,
+        })?;
+        access.note_value(&ruling);
+        rulings.add(grant, &ruling, self.own.cluster.id);
+        Some(ruling)
     }
 
-    fn update_state(&self, record: &mut TenantRecord, access: &mut TenantAccess) {
-        let is_suspended =
-            |relative: &Relative<'_>| relative.record.state == TenantState::Suspended;
-        let states = self
-            .living()
-            .map(|relative| (relative, is_suspended(&relative)));
-        let suspension = self.flag(Subject::Suspension, states);
-        access.note_value(Subject::Suspension, suspension);
-        if let Some(version) = suspension.filter(|_| record.state == TenantState::Active) {
-            access.warnings.push(format!(
-                "tenant {} is restored as suspended, as it is in cluster {:032x}",
-                record.name, version.recorded.cluster
-            ));
-        }
-        record.state = suspension.map_or(TenantState::Active, |_| TenantState::Suspended);
-
-        // A deleted tenant is restored as suspended, so only an active one undoes a deletion.
-        let states = self.all.iter().filter(|relative| !is_suspended(relative));
-        let states = states.map(|relative| (*relative, relative.record.state.is_gone()));
-        let deletion = self.flag(Subject::Deletion, states);
-        access.note_value(Subject::Deletion, deletion);
-        let deleted_in = deletion.map(|version| version.recorded.cluster);
-        let deleted = self
-            .all
-            .iter()
-            .find(|relative| Some(relative.cluster.id) == deleted_in);
-        access.deleted = deleted.map(|relative| relative.record.clone());
+    fn update_state(
+        &self,
+        record: &mut TenantRecord,
+        access: &mut TenantAccess,
+        rulings: &mut Rulings,
+    ) {
+        let saved = Arc::new(record.clone());
+        let mut off = |grant: Grant| {
+            self.judge(&grant, self.own, access, rulings)
+                .filter(|ruling| ruling.terms != Some(0))
+        };
+        let (suspension, deletion) = (
+            off(Grant::TenantState(saved.clone())),
+            off(Grant::Tenant(saved)),
+        );
+        record.state = suspension
+            .filter(|_| record.tenant != TenantId::DEFAULT)
+            .map_or(TenantState::Active, |_| TenantState::Suspended);
+        access.deleted = match deletion.map(|ruling| ruling.grant) {
+            Some(Grant::Tenant(deleted)) => Some(Arc::unwrap_or_clone(deleted)),
+            _ => None,
+        };
     }
 
-    fn update_access_keys(&self, record: &mut TenantRecord, access: &mut TenantAccess) {
-        let mut keys = BTreeMap::new();
+    fn update_access_keys(
+        &self,
+        record: &mut TenantRecord,
+        access: &mut TenantAccess,
+        rulings: &mut Rulings,
+    ) {
+        let (mut keys, mut judged) = (BTreeMap::new(), BTreeSet::new());
         let inherited = &self.own.record.lineage.keys;
         let has_supplied_keys =
             |cluster| inherited.values().any(|origin| origin.cluster == cluster);
@@ -155,34 +167,31 @@ impl<'a> Relatives<'a> {
                 // The holder may also have been restored from an unrelated cluster.
                 let is_related = access.lineage.clusters.contains_key(&origin.cluster);
                 let is_new = is_related && same_key(record, id, key).is_none();
-                if keys.contains_key(id) || !(is_own || is_new) {
-                    continue;
-                }
-                let name = &record.name;
-                if let Some(revoker) = self
-                    .living()
-                    .find(|other| other.has_deleted(id, key, holder))
+                if keys.contains_key(id)
+                    || !(is_own || is_new)
+                    || !judged.insert((id, key.created_at_ms))
                 {
-                    access.warnings.extend(is_own.then(|| format!(
-                        "access key {id} of tenant {name} is not restored, because it was deleted in cluster {:032x}",
-                        revoker.cluster.id
-                    )));
                     continue;
                 }
+                let grant =
+                    Grant::AccessKey(holder.cluster.living[&record.tenant].clone(), id.clone());
+                let Some(current) = self.current_key(&grant, holder, access, rulings) else {
+                    continue;
+                };
                 if !replaces_all && same_key(record, id, key).is_none() {
                     access.wrappings.optional_access_keys.insert(id.clone());
                 }
                 if !is_own {
-                    access.warnings.push(format!(
-                        "access key {id} of tenant {name} comes from cluster {:032x}",
-                        holder.cluster.id
-                    ));
+                    rulings.warn(
+                        &grant,
+                        &format!("comes from cluster {:032x}", holder.cluster.id),
+                    );
                 }
                 access
                     .lineage
                     .keys
                     .insert((id.clone(), key.created_at_ms), origin);
-                keys.insert(id.clone(), self.current_key(id, key, access));
+                keys.insert(id.clone(), current);
             }
         }
         access.deleted_keys = inherited.clone();
@@ -193,40 +202,37 @@ impl<'a> Relatives<'a> {
         record.keys = keys;
     }
 
-    /// A key with the state and the restrictions that are in force.
+    /// A key with the state and the restrictions that are in force; `None` if it was deleted.
     fn current_key(
         &self,
-        id: &str,
-        key: &AccessKeyRecord,
+        grant: &Grant,
+        holder: Relative<'_>,
         access: &mut TenantAccess,
-    ) -> AccessKeyRecord {
-        let copies: Vec<_> = self
-            .living()
-            .filter_map(|holder| Some((holder, same_key(holder.record, id, key)?)))
-            .collect();
-        let mut key = key.clone();
-        let states = copies
-            .iter()
-            .map(|(holder, copy)| (*holder, copy.state == AccessKeyState::Disabled));
-        let disabled = self.flag(Subject::KeyState(id), states);
-        access.note_value(Subject::KeyState(id), disabled);
-        key.state = disabled.map_or(AccessKeyState::Active, |_| AccessKeyState::Disabled);
-
-        let (subject, mut versions) = (Subject::KeyRestrictions(id), Vec::new());
-        for (holder, copy) in copies.into_iter().rev() {
-            let text = restrictions_text(&copy.restrictions);
-            let version = Version::new(subject, &text, holder.recorded(), &holder.record.lineage);
-            versions.push((version, &copy.restrictions));
-        }
-        versions.sort_by_key(|(_, restrictions)| !restrictions.is_empty());
-        if let Some((version, restrictions, is_conflict)) = value_in_force(&versions) {
-            key.restrictions = restrictions.clone();
-            access.note_value(subject, Some(version));
-            if is_conflict {
-                access.note_conflict(&format!("the policy or expiry of access key {id}"), version);
-            }
-        }
-        key
+        rulings: &mut Rulings,
+    ) -> Option<AccessKeyRecord> {
+        let ruling = self
+            .judge(grant, holder, access, rulings)
+            .filter(|ruling| ruling.terms.is_some())?;
+        let (Grant::AccessKey(record, id), Grant::AccessKey(current, _)) = (grant, &ruling.grant)
+        else {
+            return None;
+        };
+        let state = self.judge(
+            &Grant::KeyState(record.clone(), id.clone()),
+            holder,
+            access,
+            rulings,
+        )?;
+        let is_enabled = state.terms == Some(0) && !ruling.is_doubtful;
+        Some(AccessKeyRecord {
+            state: if is_enabled {
+                AccessKeyState::Active
+            } else {
+                AccessKeyState::Disabled
+            },
+            restrictions: current.keys[id].restrictions.clone(),
+            ..record.keys[id].clone()
+        })
     }
 }
 
@@ -319,17 +325,9 @@ pub(super) fn same_key<'a>(
         .filter(|copy| copy.created_at_ms == key.created_at_ms)
 }
 
-/// Lineages store the digest of this text.
-fn restrictions_text(restrictions: &KeyRestrictions) -> String {
-    let expiry = restrictions.expires_at_ms.map(|at_ms| format!("{at_ms} "));
-    expiry.unwrap_or_default() + restrictions.policy.as_deref().unwrap_or_default()
-}
-
 #[cfg(test)]
 mod tests {
-    use std::sync::Arc;
-
-    use hikyaku_metadata::SealedSecret;
+    use hikyaku_metadata::{KeyRestrictions, SealedSecret};
 
     use super::*;
 
@@ -359,12 +357,13 @@ mod tests {
                 .living
                 .insert(record.tenant, Arc::new((*record).clone()));
             (cluster.id, cluster.position) = (position as u128, position);
+            cluster.add_grants_of_tenants();
             clusters.push(cluster);
         }
         let others: Vec<_> = clusters[1..].iter().rev().collect();
         let (mut record, mut access) = (records[0].clone(), TenantAccess::default());
         let relatives = Relatives::find(record.tenant, &clusters[0], &others).unwrap();
-        relatives.update(&mut record, &mut access);
+        relatives.update(&mut record, &mut access, &mut Rulings::default());
         record.lineage = access.lineage_of(&record, &[]);
         record
     }

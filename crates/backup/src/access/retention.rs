@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::hash::{DefaultHasher, Hash, Hasher};
 
-use hikyaku_metadata::{AccessKeyState, Inheritable, Records, TenantState};
+use hikyaku_metadata::Records;
 
 use super::history::History;
 use super::update::Access;
@@ -98,33 +98,22 @@ async fn outcome(repository: &Repository, history: &History, backups: &[&Backup]
 
 fn hash_access(history: &History, backup: &Backup, mut saved: Records, hasher: &mut impl Hasher) {
     let access = Access::new(history, backup, &mut saved, None);
-    for queue in saved.queues.values() {
-        queue.settings.policy.hash(hasher);
+    for grant in saved.all_grants() {
+        (grant.key(), grant.terms()).hash(hasher);
     }
-    for identities in access.identities.values() {
-        for issuer in &identities.issuers {
-            (
-                issuer.record.provenance_key(),
-                issuer.record.modified_at_ms,
-                &issuer.record.keys,
-            )
-                .hash(hasher);
-        }
-        for role in &identities.roles {
-            (role.record.provenance_key(), role.record.modified_at_ms).hash(hasher);
-        }
-    }
+    saved
+        .issuers
+        .values()
+        .for_each(|issuer| issuer.keys.hash(hasher));
     let later = history
         .clusters
         .values()
         .filter(|cluster| cluster.position > history.positions[&backup.id]);
     for record in saved.tenants.values() {
-        let is_deleted = access.tenants[&record.tenant].deleted.is_some();
-        (record.state == TenantState::Active, is_deleted).hash(hasher);
-        for (id, key) in &record.keys {
-            (id, key.state == AccessKeyState::Active).hash(hasher);
-            (&key.restrictions.policy, key.restrictions.expires_at_ms).hash(hasher);
-        }
+        access.tenants[&record.tenant]
+            .deleted
+            .is_some()
+            .hash(hasher);
         let copies: Vec<_> = later
             .clone()
             .filter_map(|cluster| cluster.living.get(&record.tenant).cloned())

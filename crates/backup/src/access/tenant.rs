@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use hikyaku_metadata::{Lineage, Origin, QueueRecord, TenantRecord, TenantState};
+use hikyaku_metadata::{Grant, Lineage, Origin, QueueRecord, TenantRecord};
 
-use super::version::{Subject, Version};
+use super::evidence::{Ruling, lineage_subject};
 
 /// What is known of a tenant beyond its updated record.
 #[derive(Default)]
@@ -16,10 +16,6 @@ pub(crate) struct TenantAccess {
     pub deleted: Option<TenantRecord>,
     /// Whether the backup itself has access keys for it.
     pub had_access_keys: bool,
-    /// What other backups changed in its record.
-    pub warnings: Vec<String>,
-    /// Warnings about values that clusters changed independently.
-    pub conflicts: Vec<String>,
     /// The inherited keys that are gone. They stay in the lineage, because the backups that show it may be elsewhere.
     pub(super) deleted_keys: BTreeMap<(String, u64), Origin>,
     pub(super) wrappings: Wrappings,
@@ -43,22 +39,23 @@ impl TenantAccess {
             keys: self.deleted_keys.clone(),
             ..Lineage::default()
         };
-        let mut subjects = match record.state {
-            TenantState::Active => Vec::new(),
-            TenantState::Suspended => vec![Subject::Suspension],
-            TenantState::Deleting | TenantState::Deleted => vec![Subject::Deletion],
-        };
         for (id, key) in &record.keys {
             let identity = (id.clone(), key.created_at_ms);
             if let Some(origin) = self.lineage.keys.get(&identity) {
                 lineage.keys.insert(identity, *origin);
             }
-            subjects.extend([Subject::KeyState(id), Subject::KeyRestrictions(id)]);
         }
-        subjects.extend(queues.iter().copied().map(Subject::Policy));
-        let digests = subjects.into_iter().map(Subject::digest);
+        let policies = queues
+            .iter()
+            .map(|queue| Grant::Policy(Arc::new((*queue).clone())));
+        let grants = Grant::of_tenant(&Arc::new(record.clone()))
+            .into_iter()
+            .chain(policies);
+        let subjects = grants
+            .filter(|grant| grant.terms() != 0)
+            .filter_map(|grant| lineage_subject(&grant));
         let values =
-            digests.filter_map(|subject| Some((subject, *self.lineage.values.get(&subject)?)));
+            subjects.filter_map(|subject| Some((subject, *self.lineage.values.get(&subject)?)));
         lineage.values = values.take(Lineage::VALUES_MAX).collect();
         lineage
     }
@@ -68,16 +65,9 @@ impl TenantAccess {
         *applied = revision.max(*applied);
     }
 
-    pub(super) fn note_value(&mut self, subject: Subject<'_>, version: Option<Version<'_>>) {
-        if let Some(value) = version.and_then(Version::to_inherited) {
-            self.lineage.values.insert(subject.digest(), value);
-        }
-    }
-
-    pub(super) fn note_conflict(&mut self, what: &str, chosen: Version<'_>) {
-        self.conflicts.push(format!(
-            "clusters differ in {what}; check it: it is restored as in cluster {:032x}",
-            chosen.recorded.cluster
-        ));
+    pub(super) fn note_value(&mut self, ruling: &Ruling) {
+        self.lineage
+            .values
+            .extend(lineage_subject(&ruling.grant).zip(ruling.to_inherited()));
     }
 }

@@ -5,15 +5,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    Lineage, Origin, QueueRecord, RecordChange, Records, TenantId, TenantRecord, Update,
+    Grant, GrantKind, GrantRecord, Inheritable, Origin, Parent, ProvenanceRecord, RecordChange,
+    Records, Standing, TenantId, TenantRecord, Update,
 };
 use hikyaku_queue::QueueId;
 
-use super::history::{ClusterHistory, History, cluster_number, identity};
-use super::identities::Identities;
+use super::cluster_history::{ClusterHistory, ParentIdentity, is_listed};
+use super::evidence::{Ruling, judge};
+use super::history::{History, cluster_number};
 use super::relatives::Relatives;
+use super::replacement::replace;
+use super::rulings::Rulings;
 use super::tenant::TenantAccess;
-use super::version::{Subject, Version, value_in_force};
 use crate::catalogue::Catalogue;
 use crate::error::Result;
 use crate::manifest::Backup;
@@ -26,8 +29,10 @@ pub(crate) struct Access {
     pub tenants: BTreeMap<TenantId, TenantAccess>,
     /// The queues and topics whose policies were replaced.
     pub policies: BTreeSet<QueueId>,
-    /// The issuers and IAM roles by owner, which replace those of the backup.
-    pub identities: BTreeMap<Option<TenantId>, Identities>,
+    /// That of the issuers and IAM roles in the updated catalogue, and of former ones. Those are passed on too, because the
+    /// backups that show their deletion may be elsewhere.
+    pub provenance: BTreeMap<String, ProvenanceRecord>,
+    pub rulings: Rulings,
     pub warnings: Vec<String>,
 }
 
@@ -36,6 +41,8 @@ struct Clusters<'a> {
     own: &'a ClusterHistory,
     /// Latest first.
     others: Vec<&'a ClusterHistory>,
+    /// Those that any tenant of `own` descends from.
+    ancestors: BTreeSet<u128>,
     /// The position of the backup.
     position: usize,
     target: Option<u128>,
@@ -57,7 +64,8 @@ impl Access {
                 || other.manifest.finished_at_ms > backup.manifest.started_at_ms
         });
         let backups: Vec<_> = earlier.chain([backup]).chain(later).collect();
-        let history = History::read(repository, &backups).await?;
+        let mut history = History::read(repository, &backups).await?;
+        history.add_target(cluster_number(&target.cluster), &target.records);
         let mut access = Self::new(
             &history,
             backup,
@@ -96,25 +104,43 @@ impl Access {
         let clusters = Clusters {
             own,
             others,
+            ancestors: own
+                .living
+                .values()
+                .flat_map(|record| record.lineage.clusters.keys().copied())
+                .collect(),
             position,
             target,
         };
 
-        let (mut access, mut changes) = (Self::default(), Vec::new());
-        for tenant in saved.tenants.by_key().values() {
-            let record = access.update_tenant(tenant, &clusters);
-            changes.push(RecordChange::Tenant(Update::Put(Arc::new(record))));
-        }
+        let mut access = Self::default();
+        let former = own
+            .records
+            .values()
+            .filter(|record| record.standing != Standing::Held);
+        access
+            .rulings
+            .records
+            .extend(former.map(|record| (record.key, (GrantRecord::clone(record), None))));
+        access.provenance.extend(
+            own.provenance
+                .iter()
+                .map(|(key, record)| (key.clone(), ProvenanceRecord::clone(record))),
+        );
         for queue in saved
             .queues
             .values()
             .filter(|queue| queue.tenant != TenantId::SYSTEM)
         {
-            let record = access.update_policy(queue, &clusters);
-            changes.extend(record.map(|record| RecordChange::Queue(Update::Put(Arc::new(record)))));
+            access.tenants.entry(queue.tenant).or_default();
         }
-        changes.into_iter().for_each(|change| saved.apply(change));
-        access.add_identities(&clusters);
+        for tenant in saved.tenants.by_key().clone().into_values() {
+            let record = access.update_tenant(&tenant, &clusters);
+            saved.apply(RecordChange::Tenant(Update::Put(Arc::new(record))));
+        }
+        for grant in clusters.candidates(saved) {
+            access.update_grant(&grant, saved, &clusters);
+        }
         for (id, (cluster, error)) in &history.unreadable {
             let is_ancestor = |tenant: &TenantAccess| tenant.lineage.clusters.contains_key(cluster);
             if history.positions[id] > position || access.tenants.values().any(is_ancestor) {
@@ -124,40 +150,67 @@ impl Access {
         access
     }
 
-    fn add_identities(&mut self, clusters: &Clusters<'_>) {
-        for (owner, own) in &clusters.own.identities {
-            if let Some(tenant) = owner {
-                let Some(access) = self.tenants.get_mut(tenant) else {
-                    continue;
-                };
-                let issuers = own.issuers.values().map(|issuer| issuer.revision);
-                for revision in issuers.chain(own.roles.values().map(|role| role.revision)) {
-                    access.note_applied(Origin {
-                        cluster: own.cluster,
-                        revision,
-                    });
-                }
-            }
-            // A shared issuer may have come with any tenant.
-            let tenants = match owner {
-                Some(tenant) => vec![tenant],
-                None => clusters
-                    .own
-                    .living
-                    .keys()
-                    .chain([&TenantId::SYSTEM])
-                    .collect(),
-            };
-            let counted = tenants
+    /// Replaces a grant outside the records of tenants by what is in force.
+    fn update_grant(&mut self, grant: &Grant, saved: &mut Records, clusters: &Clusters<'_>) {
+        let (own, Some(parent)) = (clusters.own, ParentIdentity::of(grant.parent(), saved)) else {
+            return;
+        };
+        let (ParentIdentity::Tenant(tenant) | ParentIdentity::Queue(tenant, ..)) = parent;
+        let mut counted = vec![own];
+        counted.extend(
+            clusters
+                .counted(tenant)
                 .into_iter()
-                .flat_map(|tenant| clusters.counted(*tenant));
-            let counted: BTreeMap<_, _> = counted.map(|other| (other.id, other)).collect();
-            let others: Vec<_> = counted
-                .values()
-                .filter_map(|other| other.identities.get(owner))
-                .collect();
-            self.identities
-                .insert(*owner, Identities::new(own, &others));
+                .filter(|other| may_have_copy(other, grant)),
+        );
+        let origin = match grant {
+            Grant::Issuer(issuer) => Some((own.provenance_of(&**issuer), issuer.created_at_ms())),
+            Grant::IamRole(role) => Some((own.provenance_of(&**role), role.created_at_ms())),
+            _ => None,
+        };
+        let has_removed = |cluster: &ClusterHistory| match &origin {
+            _ if cluster.id == own.id => own.listed.contains_key(&parent),
+            Some((origin, created_at_ms)) => cluster.has_had(origin, *created_at_ms),
+            None => false,
+        };
+        let ruling = judge(grant, &counted, has_removed);
+        self.provenance
+            .extend(origin.map(|(origin, _)| (origin.key.clone(), origin)));
+        let Some(ruling) = ruling else {
+            return;
+        };
+        self.rulings.add(grant, &ruling, own.id);
+        self.note_in_lineage(grant, &ruling, &counted);
+        if let (Grant::Policy(queue), false) = (
+            grant,
+            ruling.is_doubtful || ruling.terms == Some(grant.terms()),
+        ) {
+            self.policies.insert(queue.descriptor.id);
+        }
+        replace(saved, grant, &ruling);
+    }
+
+    fn note_in_lineage(&mut self, grant: &Grant, ruling: &Ruling, clusters: &[&ClusterHistory]) {
+        let (own, Some(access)) = (clusters[0].id, self.tenants.get_mut(&grant.owner())) else {
+            return;
+        };
+        access.note_value(ruling);
+        for cluster in clusters {
+            // A queue that was restored alone does not relate its tenants.
+            let descends = cluster
+                .tenant(grant.owner())
+                .is_some_and(|record| record.lineage.clusters.contains_key(&own));
+            let is_related = grant.kind() == GrantKind::Policy
+                && (descends || access.lineage.clusters.contains_key(&cluster.id));
+            if let Some((held, at_ms)) = cluster.held.get(&ruling.record.key)
+                && (cluster.id == own || is_related)
+                && *at_ms < u64::MAX
+            {
+                access.note_applied(Origin {
+                    cluster: cluster.id,
+                    revision: held.revision(),
+                });
+            }
         }
     }
 
@@ -181,10 +234,10 @@ impl Access {
         };
         access.note_applied(recorded);
         if saved.state.is_gone() {
-            let deletion = Version::of_flag(Subject::Deletion, true, recorded, &saved.lineage);
-            access.note_value(Subject::Deletion, Some(deletion));
+            let deletion = judge(&Grant::Tenant(saved.clone()), &[clusters.own], |_| false);
+            deletion.inspect(|ruling| access.note_value(ruling));
         } else if let Some(relatives) = Relatives::find(id, clusters.own, &clusters.counted(id)) {
-            relatives.update(&mut record, access);
+            relatives.update(&mut record, access, &mut self.rulings);
         }
         // A wrapping gives no access, and is found by its key, so any cluster may supply one.
         let copies = clusters
@@ -194,78 +247,59 @@ impl Access {
         access.wrappings.copies = copies.chain([saved]).cloned().collect();
         record
     }
+}
 
-    /// Returns the queue if another policy is in force.
-    fn update_policy(
-        &mut self,
-        saved: &QueueRecord,
-        clusters: &Clusters<'_>,
-    ) -> Option<QueueRecord> {
-        let access = self.tenants.entry(saved.tenant).or_default();
-        let (subject, identity, no_lineage) =
-            (Subject::Policy(saved), identity(saved), Lineage::default());
-        let mut versions = Vec::new();
-        for cluster in clusters
-            .counted(saved.tenant)
-            .into_iter()
-            .chain([clusters.own])
-        {
-            if let Some(queue) = cluster.queues.get(&identity)
-                && (cluster.id == clusters.own.id
-                    || queue.restore_origin().is_some()
-                    || saved.restore_origin().is_some())
-            {
-                let recorded = Origin {
-                    cluster: cluster.id,
-                    revision: queue.revision,
-                };
-                let lineage = cluster
-                    .tenant(saved.tenant)
-                    .map_or(&no_lineage, |tenant| &tenant.lineage);
-                // A queue that was restored alone does not relate its tenants.
-                if cluster.id == clusters.own.id
-                    || access.lineage.clusters.contains_key(&cluster.id)
-                    || lineage.clusters.contains_key(&clusters.own.id)
-                {
-                    access.note_applied(recorded);
-                }
-                versions.push((
-                    Version::new(subject, &queue.settings.policy, recorded, lineage),
-                    queue,
-                ));
-            }
+/// Queues of unrelated clusters may have the same name and time of creation.
+fn may_have_copy(cluster: &ClusterHistory, grant: &Grant) -> bool {
+    let Grant::Policy(saved) = grant else {
+        return true;
+    };
+    match cluster.held.get(&grant.key()) {
+        Some((Grant::Policy(other), _)) => {
+            saved.restore_origin().or(other.restore_origin()).is_some()
         }
-        versions.sort_by_key(|(_, queue)| queue.modified_at_ms);
-        let (version, current, is_conflict) = value_in_force(&versions)?;
-        access.note_value(subject, Some(version));
-        if is_conflict {
-            let name = saved.topic_name().unwrap_or(&saved.name);
-            access.note_conflict(
-                &format!("the policy of {name} of tenant {}", saved.tenant),
-                version,
-            );
-        }
-        if current.settings.policy == saved.settings.policy {
-            return None;
-        }
-        self.policies.insert(saved.descriptor.id);
-        let mut record = saved.clone();
-        record.settings.policy.clone_from(&current.settings.policy);
-        record.modified_at_ms = record.modified_at_ms.max(current.modified_at_ms);
-        Some(record)
+        _ => true,
     }
 }
 
 impl<'a> Clusters<'a> {
-    /// The other clusters whose copies of a tenant count, if they are related.
+    /// The grants of a backup outside its tenants' records, followed by the tokens, issuers and roles that its cluster has
+    /// added since.
+    fn candidates(&self, saved: &Records) -> Vec<Grant> {
+        let mut grants = saved.all_grants();
+        grants.retain(|grant| grant.kind() == GrantKind::Policy || is_listed(grant.kind()));
+        let known: BTreeSet<_> = grants.iter().map(Grant::key).collect();
+        let is_saved = |owner| {
+            [TenantId::SYSTEM, TenantId::DEFAULT].contains(&owner)
+                || saved.tenants.get(&owner).is_some()
+        };
+        for (key, (grant, _)) in &self.own.held {
+            if is_listed(grant.kind())
+                && matches!(grant.parent(), Parent::Tenant(owner) if is_saved(owner))
+                && !known.contains(key)
+            {
+                grants.push(grant.clone());
+            }
+        }
+        grants
+    }
+
+    /// The other clusters whose copies of a tenant count, if they are related. What no tenant owns may have come with any.
     fn counted(&self, tenant: TenantId) -> Vec<&'a ClusterHistory> {
-        let lineage = self.own.tenant(tenant).map(|record| &record.lineage);
+        let descends_from =
+            |record: &TenantRecord, other: u128| record.lineage.clusters.contains_key(&other);
         let mut counted = self.others.clone();
         counted.retain(|other| {
             other.position > self.position
                 || Some(other.id) == self.target
-                || lineage.is_some_and(|lineage| lineage.clusters.contains_key(&other.id))
                 || self.own.journals_restored_at_ms(other.id).is_some()
+                || match tenant {
+                    TenantId::SYSTEM => self.ancestors.contains(&other.id),
+                    _ => self
+                        .own
+                        .tenant(tenant)
+                        .is_some_and(|record| descends_from(record, other.id)),
+                }
         });
         counted
     }

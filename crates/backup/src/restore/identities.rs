@@ -9,61 +9,63 @@ use hikyaku_metadata::{
 };
 
 use super::plan::{Plan, Sides};
-use crate::access::identities::{InForce, describe};
 
 const KEEPS_SETTINGS: &str = "exists with other settings, and keeps them";
+
+/// An issuer or role, in a message.
+pub(super) fn describe(record: &impl Inheritable) -> String {
+    let owner = record.owner().map(|tenant| format!(" of tenant {tenant}"));
+    record.label() + &owner.unwrap_or_default()
+}
 
 impl Plan {
     /// Adds the roles and issuers of its tenants, and the shared issuers that they use.
     pub fn add_identities(&mut self, sides: &Sides<'_>) {
-        let all = &sides.access.identities;
         let living = self.tenants.iter().filter(|record| !record.state.is_gone());
         let mut owners: BTreeSet<_> = living.map(|record| Some(record.tenant)).collect();
         owners.extend(self.is_whole.then_some(None));
-        let (mut issuers, mut roles) = (Vec::new(), Vec::new());
-        for (owner, saved) in all.iter().filter(|(owner, _)| owners.contains(*owner)) {
-            issuers.extend(
-                saved
-                    .issuers
-                    .iter()
-                    .filter(|issuer| sides.is_due(issuer, self.merges)),
-            );
-            roles.extend(
-                saved
-                    .roles
-                    .iter()
-                    .filter(|role| sides.is_due(role, self.merges)),
-            );
-            if self.merges || sides.lacks_tenant(*owner) {
-                self.provenance.extend_from_slice(&saved.deleted);
-                self.warnings.extend_from_slice(&saved.warnings);
-            }
-        }
-        if let Some(shared) = all.get(&None).filter(|_| !self.is_whole) {
-            let used: BTreeSet<_> = roles
-                .iter()
-                .map(|role| &role.record.settings.issuer)
-                .collect();
-            let shared = shared.issuers.iter();
-            issuers.extend(
-                shared.filter(|issuer| {
-                    used.contains(&issuer.record.name) && sides.is_due(issuer, true)
-                }),
-            );
-        }
+        let (saved, merges) = (sides.saved, self.merges);
+        let mut roles: Vec<_> = saved.iam_roles.values().collect();
+        roles.retain(|role| owners.contains(&role.owner()) && sides.is_due(*role, merges));
+        let used: BTreeSet<_> = roles
+            .iter()
+            .map(|role| {
+                role.settings
+                    .untrusted_issuer()
+                    .unwrap_or(&role.settings.issuer)
+            })
+            .collect();
+        let issuers = saved
+            .issuers
+            .values()
+            .filter(|issuer| match issuer.owner() {
+                owner if owners.contains(&owner) => sides.is_due(*issuer, merges),
+                owner => {
+                    owner.is_none()
+                        && used.contains(issuer.name.as_str())
+                        && sides.is_due(*issuer, true)
+                }
+            });
+
+        let in_force = saved.issuers.values().map(Inheritable::provenance_key);
+        let in_force: BTreeSet<_> = in_force
+            .chain(saved.iam_roles.values().map(Inheritable::provenance_key))
+            .collect();
+        let former = sides.access.provenance.values().filter(|origin| {
+            !in_force.contains(&origin.key)
+                && owners.contains(&origin.owner())
+                && (merges || sides.lacks_tenant(origin.owner()))
+        });
+        self.provenance.extend(former.cloned());
 
         let existing = sides.target.issuers.values();
         let mut by_name: BTreeMap<_, _> = existing.map(|issuer| (&issuer.name, issuer)).collect();
         for issuer in issuers {
-            self.add_issuer(issuer, by_name.get(&issuer.record.name).copied());
-            by_name.entry(&issuer.record.name).or_insert(&issuer.record);
+            self.add_issuer(issuer, by_name.get(&issuer.name).copied(), sides);
+            by_name.entry(&issuer.name).or_insert(issuer);
         }
         for role in roles {
-            self.add_role(
-                role,
-                by_name.get(&role.record.settings.issuer).copied(),
-                sides,
-            );
+            self.add_role(role, by_name.get(&role.settings.issuer).copied(), sides);
         }
     }
 
@@ -73,15 +75,18 @@ impl Plan {
         self.warnings.push("the issuers and IAM roles of later backups require `hikyaku cluster finalize`; then restore again".to_owned());
     }
 
-    fn add_issuer(&mut self, saved: &InForce<IssuerRecord>, namesake: Option<&IssuerRecord>) {
-        let mut issuer = saved.record.clone();
+    fn add_issuer(
+        &mut self,
+        saved: &IssuerRecord,
+        namesake: Option<&IssuerRecord>,
+        sides: &Sides<'_>,
+    ) {
+        let mut issuer = saved.clone();
         match namesake {
-            Some(other)
-                if other.settings.url != issuer.settings.url || other.owner() != issuer.owner() =>
-            {
+            Some(other) if !is_same_issuer(saved, other) => {
                 self.warn(
                     &issuer,
-                    "is left out, because its name belongs to one with another URL or tenant",
+                    "is left out, because its name belongs to one with another URL, keys or tenant",
                 );
                 return self.left_out_issuers.push(issuer.name);
             }
@@ -98,17 +103,11 @@ impl Plan {
                 self.issuers.push(issuer);
             }
         }
-        self.provenance.extend_from_slice(&saved.provenance);
+        self.provenance.extend(sides.provenance_of(saved).cloned());
     }
 
     /// `issuer` is the one that the role would trust.
-    fn add_role(
-        &mut self,
-        saved: &InForce<IamRoleRecord>,
-        issuer: Option<&IssuerRecord>,
-        sides: &Sides<'_>,
-    ) {
-        let role = &saved.record;
+    fn add_role(&mut self, role: &IamRoleRecord, issuer: Option<&IssuerRecord>, sides: &Sides<'_>) {
         match (sides.target.iam_roles.get(&role.key), issuer) {
             (Some(other), _) if other.settings != role.settings => self.warn(role, KEEPS_SETTINGS),
             (Some(_), _) => {}
@@ -125,19 +124,14 @@ impl Plan {
                     .push(format!("{}/{}", role.key.tenant, role.key.name));
             }
             (None, _) => {
-                if issuer.is_none() {
-                    self.warn(
-                        role,
-                        &format!(
-                            "cannot be assumed until issuer {} exists",
-                            role.settings.issuer
-                        ),
-                    );
+                if issuer.is_none() && role.settings.untrusted_issuer().is_none() {
+                    let name = &role.settings.issuer;
+                    self.warn(role, &format!("cannot be assumed until issuer {name} exists, and is set on the role again"));
                 }
                 self.iam_roles.push(role.clone());
             }
         }
-        self.provenance.extend_from_slice(&saved.provenance);
+        self.provenance.extend(sides.provenance_of(role).cloned());
     }
 
     fn warn(&mut self, record: &impl Inheritable, text: &str) {
@@ -155,19 +149,25 @@ impl Sides<'_> {
         })
     }
 
+    fn provenance_of(&self, record: &impl Inheritable) -> Option<&ProvenanceRecord> {
+        self.access.provenance.get(&record.provenance_key())
+    }
+
     /// Whether the cluster has never had a record, or lost it with its tenant.
-    fn is_due<R: Inheritable>(&self, saved: &InForce<R>, merges: bool) -> bool {
-        let is_restored =
-            |origin: &ProvenanceRecord| self.target.provenance.get(&origin.key).is_some();
-        if saved.provenance.iter().any(is_restored) {
+    fn is_due(&self, saved: &impl Inheritable, merges: bool) -> bool {
+        if self
+            .target
+            .provenance
+            .get(&saved.provenance_key())
+            .is_some()
+        {
             return false;
         }
-        let is_foreign = saved
-            .provenance
-            .iter()
-            .all(|origin| origin.creator != self.target_cluster);
+        let is_foreign = self
+            .provenance_of(saved)
+            .is_none_or(|origin| origin.creator != self.target_cluster);
         // A restore that brought the tenant back may have been interrupted before this record.
-        let owner = saved.record.owner();
+        let owner = saved.owner();
         let revived_up_to = owner.and_then(|tenant| {
             self.target
                 .tenants
@@ -176,24 +176,20 @@ impl Sides<'_> {
                 .clusters
                 .get(&self.target_cluster)
         });
-        let is_revived = self.is_same_cluster && revived_up_to >= Some(&saved.record.revision());
+        let is_revived = self.is_same_cluster && revived_up_to >= Some(&saved.revision());
         self.lacks_tenant(owner) || is_revived || (merges && is_foreign)
     }
 
-    /// Whether an issuer is the one that a role of the backup trusts, or has its URL.
+    /// Whether an issuer is the one that a role of the backup trusts.
     fn has_trusted(&self, role: &IamRoleRecord, issuer: &IssuerRecord) -> bool {
-        let owners = [role.owner(), None];
-        let usable = owners
-            .iter()
-            .filter_map(|owner| self.access.identities.get(owner));
-        let mut usable = usable
-            .flat_map(|saved| &saved.issuers)
-            .map(|saved| &saved.record);
-        let trusted = usable.find(|saved| saved.name == issuer.name);
-        issuer.serves(role.key.tenant)
-            && trusted.is_some_and(|saved| {
-                saved.settings.url == issuer.settings.url
-                    || saved.provenance_key() == issuer.provenance_key()
-            })
+        let trusted = self.saved.issuers.get(&issuer.name);
+        let serves = |issuer: &IssuerRecord| issuer.serves(role.key.tenant);
+        serves(issuer)
+            && trusted.is_some_and(|saved| serves(saved) && is_same_issuer(saved, issuer))
     }
+}
+
+/// Whether one is a copy of the other, or accepts the same tokens.
+fn is_same_issuer(saved: &IssuerRecord, other: &IssuerRecord) -> bool {
+    saved.provenance_key() == other.provenance_key() || saved.trust() == other.trust()
 }

@@ -7,9 +7,11 @@ pub(crate) mod abandon;
 mod admission;
 mod body_keys;
 mod finish;
+mod grant_records;
 mod identities;
 mod messages;
 pub(crate) mod plan;
+mod protection;
 mod reader;
 mod records;
 pub(crate) mod summary;
@@ -17,7 +19,7 @@ mod tenants;
 
 use std::collections::BTreeMap;
 
-use hikyaku_metadata::{Feature, QueueRecord, RecordChange, TenantId};
+use hikyaku_metadata::{Feature, QueueRecord, QueueRole, RecordChange, TenantId};
 use hikyaku_proto::admin as wire;
 
 use crate::access::{Access, cluster_number};
@@ -62,8 +64,43 @@ pub async fn restore(
     options: &RestoreOptions,
     pace: &mut Pace<'_>,
 ) -> Result<Restored> {
-    let manifest = &backup.manifest;
     pace.step("checks", 0, 0);
+    let level = backup.manifest.format_level.max(Feature::Restore.level().0);
+    let target = catalogue::at_level(cluster, level, pace).await?;
+    let lease = match options.dry_run {
+        true => None,
+        false => protection::protect(repository, backup, &target, &options.selection, pace).await?,
+    };
+    let mut is_unfinished = target
+        .records
+        .queues
+        .values()
+        .any(|queue| queue.restoring_from().as_ref() == Some(&backup.id));
+    let restored = Box::pin(run(
+        repository,
+        backup,
+        (cluster, target),
+        options,
+        pace,
+        &mut is_unfinished,
+    ))
+    .await;
+    if let Some(lease) = lease.filter(|_| restored.is_ok() || !is_unfinished) {
+        lease.release().await;
+    }
+    restored
+}
+
+/// Sets `has_begun` before the first change.
+async fn run(
+    repository: &Repository,
+    backup: &Backup,
+    (cluster, target): (&mut impl Cluster, catalogue::Catalogue),
+    options: &RestoreOptions,
+    pace: &mut Pace<'_>,
+    has_begun: &mut bool,
+) -> Result<Restored> {
+    let manifest = &backup.manifest;
     let inventory = repository.inventory().await?;
     let corrupted = absent(backup, &inventory);
     if options.selection == Selection::Everything
@@ -77,8 +114,6 @@ pub async fn restore(
         )));
     }
     let mut saved = catalogue::of_backup(repository, manifest).await?;
-    let level = manifest.format_level.max(Feature::Restore.level().0);
-    let target = catalogue::at_level(cluster, level, pace).await?;
     let access = Access::for_restore(repository, backup, &mut saved, &target).await?;
     let sides = Sides {
         backup: &backup.id,
@@ -112,6 +147,9 @@ pub async fn restore(
         // They come from a backup at a higher level than the restored one.
         plan.leave_out_identities();
     }
+    if target.format_level >= Feature::GrantRecords.level().0 {
+        plan.add_grant_records(&sides, target.now_ms.unwrap_or(0));
+    }
     let request = wire::RestoreRecordsRequest {
         backup: backup.id.clone(),
         merges: plan.merges,
@@ -119,6 +157,9 @@ pub async fn restore(
         ..Default::default()
     };
     admission::check(&plan, &sides)?;
+    if !sides.is_same_cluster && !options.pauses_http_subscriptions {
+        warn_of_webhooks(repository, &plan);
+    }
 
     let mut transfer = Transfer {
         cluster,
@@ -162,6 +203,7 @@ pub async fn restore(
         transfer.counts.clear();
     }
 
+    *has_begun = true;
     transfer.pace.step("records", 0, 0);
     let mut records = RecordWriter {
         cluster: &mut *transfer.cluster,
@@ -182,6 +224,20 @@ pub async fn restore(
     let opened = transfer.open_queues(&plan, options.pauses_http_subscriptions);
     opened.await.map_err(unfinished)?;
     summary.of(&transfer)
+}
+
+/// Another cluster may be that of a drill, beside a production that still posts the same messages.
+fn warn_of_webhooks(repository: &Repository, plan: &Plan) {
+    let is_posting = |queue: &&QueueRecord| {
+        queue.role() == QueueRole::Buffer && !queue.descriptor.has_own_pause()
+    };
+    let count = plan.queues.iter().filter(is_posting).count();
+    if count > 0 {
+        (repository.note)(&format!(
+            "warning: when this restore ends, its HTTP subscriptions ({count}) post to their real endpoints; for a drill, \
+             stop it and repeat it with --pause-http-subscriptions"
+        ));
+    }
 }
 
 fn check_target(queue: &QueueRecord) -> (u64, Target) {

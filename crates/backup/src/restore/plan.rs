@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::{
-    DEFAULT_TENANT_NAME, Endpoint, IamRoleRecord, IssuerRecord, ProvenanceRecord, QueueRecord,
-    QueueRole, Records, RuleRecord, SubscriptionRecord, TenantId, TenantRecord,
+    DEFAULT_TENANT_NAME, Endpoint, GrantRecord, IamRoleRecord, IssuerRecord, ProvenanceRecord,
+    QueueRecord, QueueRole, Records, RuleRecord, SubscriptionRecord, TenantId, TenantRecord,
 };
 use hikyaku_queue::QueueId;
 
@@ -59,6 +59,8 @@ pub(super) struct Plan {
     pub iam_roles: Vec<IamRoleRecord>,
     /// The provenance of both, also of those that exist or were deleted.
     pub provenance: Vec<ProvenanceRecord>,
+    /// What the cluster is to know of the changes and removals of grants.
+    pub grant_records: Vec<GrantRecord>,
     /// The issuers whose names belong to others.
     pub left_out_issuers: Vec<String>,
     /// The roles that would trust another issuer.

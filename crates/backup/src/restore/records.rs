@@ -10,9 +10,9 @@ use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
 
 use super::finish::progress_of;
+use super::identities;
 use super::messages::Target;
 use super::plan::{Plan, Sides, describe};
-use crate::access::identities;
 use crate::catalogue::send_records;
 use crate::cluster::Cluster;
 use crate::error::{BackupError, Result, some_of};
@@ -156,6 +156,14 @@ pub(super) fn select(
                 add(format!("subscription {}", saved.key.id), record);
             }
         }
+        RecordKind::Grant => {
+            for record in &plan.grant_records {
+                add(
+                    "the record of a grant".to_owned(),
+                    RecordChange::Grant(put(record)),
+                );
+            }
+        }
         RecordKind::Rule => {
             for mut saved in plan.rules(sides.saved) {
                 saved.key.bus = QueueId(ids[&saved.key.bus]);
@@ -215,7 +223,8 @@ fn tenant(record: &TenantRecord) -> RecordChange {
 #[cfg(test)]
 mod tests {
     use super::RecordKind::{
-        Certificate, IamRole, Issuer, Plan, Provenance, Queue, Rule, Subscription, Tenant, Token,
+        Certificate, Grant, IamRole, Issuer, Plan, Provenance, Queue, Rule, Subscription, Tenant,
+        Token,
     };
 
     #[test]
@@ -231,6 +240,7 @@ mod tests {
             Queue,
             Subscription,
             Rule,
+            Grant,
         ];
         assert!(super::restore_order().ends_with(&expected));
     }

@@ -5,11 +5,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::{
-    DEFAULT_TENANT_NAME, Lineage, QueueRecord, TenantId, TenantRecord, TenantState, Wrapper,
+    DEFAULT_TENANT_NAME, Lineage, Parent, QueueRecord, TenantId, TenantRecord, TenantState, Wrapper,
 };
 
 use super::plan::{Plan, Selection, Sides};
-use crate::access::{Access, TenantAccess};
 use crate::cluster::Cluster;
 use crate::error::{BackupError, Result, some_of};
 
@@ -50,6 +49,14 @@ impl<'a> Sides<'a> {
             |queue: &QueueRecord| queue.tenant == saved.tenant && queue.restore_origin().is_some();
         existing.created_at_ms.abs_diff(saved.created_at_ms) <= 1
             && (self.is_repeated() || self.target.queues.values().any(is_restored))
+    }
+
+    /// Whether a tenant of the backup is given its state, because the cluster has no copy of it.
+    pub fn is_first_arrival(&self, tenant: TenantId, merges: bool) -> bool {
+        matches!(
+            self.arrival(tenant, merges),
+            Arrival::New | Arrival::Merged(_)
+        )
     }
 
     fn arrival(&self, tenant: TenantId, merges: bool) -> Arrival<'a> {
@@ -136,11 +143,9 @@ impl Plan {
     fn apply_deletions(&mut self, sides: &Sides<'_>, excluded: &BTreeSet<TenantId>) {
         let deleted = |tenant: &TenantId| sides.access.tenants[tenant].deleted.as_ref();
         for record in &mut self.tenants {
-            let is_first = matches!(
-                sides.arrival(record.tenant, self.merges),
-                Arrival::New | Arrival::Merged(_)
-            );
-            if is_first && deleted(&record.tenant).is_some() {
+            if sides.is_first_arrival(record.tenant, self.merges)
+                && deleted(&record.tenant).is_some()
+            {
                 record.state = TenantState::Suspended;
                 self.warnings.push(format!(
                     "tenant {} was deleted after the backup, and is restored as suspended; resume it or delete it again",
@@ -219,40 +224,40 @@ impl Plan {
     }
 
     fn add_access_warnings(&mut self, sides: &Sides<'_>) {
-        let Access {
-            tenants,
-            policies,
-            warnings,
-            ..
-        } = sides.access;
-        let owners = self.queues.iter().map(|queue| queue.tenant);
-        let mut affected: BTreeSet<_> = owners.collect();
+        let queues: BTreeSet<_> = self
+            .queues
+            .iter()
+            .map(|queue| queue.descriptor.id)
+            .collect();
+        let mut arriving = BTreeSet::from_iter(self.is_whole.then_some(TenantId::SYSTEM));
         for record in self.tenants.iter().filter(|record| !record.state.is_gone()) {
-            let (name, arrival) = (&record.name, sides.arrival(record.tenant, self.merges));
-            let TenantAccess {
-                had_access_keys,
-                warnings,
-                ..
-            } = &tenants[&record.tenant];
-            if matches!(arrival, Arrival::New | Arrival::Merged(_)) {
-                affected.insert(record.tenant);
-                self.warnings.extend_from_slice(warnings);
-            }
-            let existing = sides.target.tenants.get(&record.tenant);
-            if *had_access_keys
-                && record.keys.is_empty()
-                && existing.is_none_or(|tenant| tenant.keys.is_empty())
-            {
+            let (id, name) = (record.tenant, &record.name);
+            arriving.extend(sides.is_first_arrival(id, self.merges).then_some(id));
+            let has_keys = !record.keys.is_empty()
+                || sides
+                    .target
+                    .tenants
+                    .get(&id)
+                    .is_some_and(|existing| !existing.keys.is_empty());
+            if sides.access.tenants[&id].had_access_keys && !has_keys {
                 self.warnings.push(format!(
                     "tenant {name} has no access key; `hikyaku key create {name}` adds one"
                 ));
             }
         }
-        for tenant in &affected {
-            self.warnings.extend_from_slice(&tenants[tenant].conflicts);
-        }
-        self.note_later_policies(policies);
-        self.warnings.extend_from_slice(warnings);
+        let of_restored = sides
+            .access
+            .rulings
+            .warnings
+            .iter()
+            .filter(|(parent, _)| match parent {
+                Parent::Tenant(tenant) => arriving.contains(tenant),
+                Parent::Queue(queue) => queues.contains(queue),
+            });
+        self.warnings
+            .extend(of_restored.map(|(_, warning)| warning.clone()));
+        self.note_later_policies(&sides.access.policies);
+        self.warnings.extend_from_slice(&sides.access.warnings);
     }
 }
 
@@ -316,6 +321,7 @@ mod tests {
     use hikyaku_metadata::{RecordChange, Records, TenantSettings, Update};
 
     use super::*;
+    use crate::access::{Access, TenantAccess};
 
     #[test]
     fn without_lineages_a_suspended_tenant_is_merged_only_into_a_suspended_one() {

@@ -383,7 +383,7 @@ impl Catalogue {
     }
 
     /// A revocation that the metadata lost, until it is reported as done.
-    pub(super) fn next_revocation(&self) -> Option<Command> {
+    pub(super) fn next_revocation(&self) -> Option<(String, Command)> {
         self.lost().revocations.front().cloned()
     }
 

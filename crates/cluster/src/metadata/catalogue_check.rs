@@ -63,9 +63,13 @@ async fn is_current(view: &ClusterView) -> Result<bool, ControlUnavailable> {
         catalogue.invalidate();
         return Ok(false);
     }
-    while let Some(command) = catalogue.next_revocation() {
-        tracing::warn!(?command, "repeating a revocation that the metadata lost");
-        control.execute(command).await?;
+    while let Some((grant, command)) = catalogue.next_revocation() {
+        let reply = control.execute(command).await?;
+        tracing::warn!(
+            grant,
+            ?reply,
+            "repeating a revocation that the metadata lost"
+        );
         catalogue.revocation_done();
     }
     Ok(true)

@@ -4,8 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    AccessKeyState, ChangeAccessKey, Command, EnableEncryption, KeyRing, MergeKeyRing, QueueRecord,
-    SetTenantState, TenantRecord, TenantState,
+    Command, EnableEncryption, KeyRing, MergeKeyRing, QueueRecord, TenantRecord, plan_revocations,
 };
 use hikyaku_queue::QueueId;
 
@@ -16,8 +15,8 @@ use super::catalogue_state::CatalogueState;
 pub struct LostHistory {
     /// Queues with ids above all that the metadata has, until they are recreated.
     pub queues: BTreeMap<QueueId, Arc<QueueRecord>>,
-    /// Commands that repeat undone revocations and bring back data keys, until they are executed.
-    pub revocations: VecDeque<Command>,
+    /// Commands that repeat undone revocations and bring back data keys, until they are executed. Each has what it is about.
+    pub revocations: VecDeque<(String, Command)>,
 }
 
 impl LostHistory {
@@ -37,17 +36,17 @@ impl LostHistory {
         for (tenant, before) in old.records.tenants.by_key() {
             let now = new.records.tenants.get(tenant);
             if now.is_none_or(|it| !it.state.is_gone()) {
-                self.revocations
-                    .extend(lost_keys(before, now.map(|it| &it.ring)));
+                let commands = lost_keys(before, now.map(|it| &it.ring)).into_iter();
+                self.revocations.extend(
+                    commands.map(|command| (format!("the data keys of tenant {tenant}"), command)),
+                );
             }
-            match now {
-                Some(now) if now.revision < before.revision => {
-                    self.revocations.extend(revocations(before, now));
-                }
-                Some(_) => {}
-                None => tracing::warn!(%tenant, "the metadata lost a tenant and its access keys"),
+            if now.is_none() {
+                tracing::warn!(%tenant, "the metadata lost a tenant and its access keys");
             }
         }
+        self.revocations
+            .extend(plan_revocations(&old.records, &new.records));
     }
 
     /// Drops the queues whose ids the metadata has reached again.
@@ -72,27 +71,6 @@ fn lost_keys(before: &TenantRecord, now: Option<&KeyRing>) -> Vec<Command> {
     }) {
         let (tenant, ring) = (before.tenant, before.ring.clone());
         commands.push(MergeKeyRing { tenant, ring }.into());
-    }
-    commands
-}
-
-/// Takes away the access that `now` grants and `before` did not. Nothing is deleted, since undoing a deletion may be
-/// the purpose of a restore.
-fn revocations(before: &TenantRecord, now: &TenantRecord) -> Vec<Command> {
-    let mut commands = Vec::new();
-    if now.state == TenantState::Active && before.state != TenantState::Active {
-        let (tenant, state) = (now.tenant, TenantState::Suspended);
-        commands.push(Command::SetTenantState(SetTenantState { tenant, state }));
-    }
-    let is_active = |record: &TenantRecord, key: &str| {
-        let key = record.keys.get(key);
-        key.is_some_and(|key| key.state == AccessKeyState::Active)
-    };
-    for key in now.keys.keys() {
-        if is_active(now, key) && !is_active(before, key) {
-            let (key, state) = (key.clone(), Some(AccessKeyState::Disabled));
-            commands.push(Command::ChangeAccessKey(ChangeAccessKey { key, state }));
-        }
     }
     commands
 }

@@ -12,13 +12,16 @@ pub(crate) mod record;
 pub(crate) mod table;
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use hikyaku_queue::{Feature, FormatLevel};
 
 use crate::codec::DecodeError;
+use crate::grant::{Grant, Parent};
 use crate::record::certificate::CertificateRecord;
 use crate::record::cluster::ClusterRecord;
 use crate::record::fingerprint::placement_fingerprint;
+use crate::record::grant::{GrantKey, GrantRecord};
 use crate::record::iam_role::IamRoleRecord;
 use crate::record::issuer::IssuerRecord;
 use crate::record::limits::Limits;
@@ -35,12 +38,12 @@ use record::{Kind, RecordKey, Update};
 use table::{AnyTable, Table};
 
 /// Declares the kinds. A row is the kind's byte, which is never reused, its name and type, its field of [`Records`],
-/// the format level that introduced it, and its [`RestorePolicy`]. Rows are checkpointed in this order, so a new one
-/// goes last.
+/// the format level that introduced it, its [`RestorePolicy`], and a function that lists the [`Grant`]s in a record. Rows
+/// are checkpointed in this order, so a new one goes last.
 ///
 /// The cluster and the replicas of its groups have no rows: they are few, never removed, and share revisions.
 macro_rules! kinds {
-    ($($(#[$only:meta])? $byte:literal $kind:ident($record:ty) in $table:ident since $level:expr, restored $policy:ident,)+) => {
+    ($($(#[$only:meta])? $byte:literal $kind:ident($record:ty) in $table:ident since $level:expr, restored $policy:ident, grants $grants:expr,)+) => {
         /// A kind of record. The value is its byte.
         #[derive(Debug, Clone, Copy, PartialEq, Eq)]
         #[repr(u8)]
@@ -134,6 +137,23 @@ macro_rules! kinds {
                 }
             }
 
+            /// Every grant.
+            pub fn all_grants(&self) -> Vec<Grant> {
+                let mut all = Vec::new();
+                $($(#[$only])? all.extend(self.$table.by_key().values().flat_map($grants));)+
+                all
+            }
+
+            /// The grants in the records that commands have changed since the last call, before and after that.
+            pub(crate) fn take_changed_grants(&mut self) -> (Vec<Grant>, Vec<Grant>) {
+                let (mut before, mut after) = (Vec::new(), Vec::new());
+                $($(#[$only])? for (old, new) in self.$table.take_changes() {
+                    before.extend(old.iter().flat_map($grants));
+                    after.extend(new.into_iter().flat_map($grants));
+                })+
+                (before, after)
+            }
+
             pub(crate) fn tables(&self) -> impl Iterator<Item = &dyn AnyTable<RecordChange>> {
                 [$($(#[$only])? { &self.$table as &dyn AnyTable<RecordChange> }),+].into_iter()
             }
@@ -160,18 +180,29 @@ macro_rules! kinds {
 }
 
 kinds! {
-    b't' Tenant(TenantRecord) in tenants since FormatLevel::FIRST, restored WithTenants,
-    b'q' Queue(QueueRecord) in queues since FormatLevel::FIRST, restored WithQueues,
-    b'l' Plan(PlanRecord) in plans since Feature::TenantLimits.level(), restored BeforeTenants,
-    b'k' Token(TokenRecord) in tokens since Feature::AdminTokens.level(), restored WithTenants,
-    b's' Subscription(SubscriptionRecord) in subscriptions since Feature::Topics.level(), restored WithQueues,
-    b'x' Certificate(CertificateRecord) in certificates since Feature::Topics.level(), restored WithTenants,
-    b'r' Rule(RuleRecord) in rules since Feature::Events.level(), restored WithQueues,
-    b'i' Issuer(IssuerRecord) in issuers since Feature::WebIdentity.level(), restored WithTenants,
-    b'a' IamRole(IamRoleRecord) in iam_roles since Feature::WebIdentity.level(), restored WithTenants,
-    b'o' Provenance(ProvenanceRecord) in provenance since Feature::WebIdentity.level(), restored WithTenants,
+    b't' Tenant(TenantRecord) in tenants since FormatLevel::FIRST, restored WithTenants, grants Grant::of_tenant,
+    b'q' Queue(QueueRecord) in queues since FormatLevel::FIRST, restored WithQueues, grants Grant::of_queue,
+    b'l' Plan(PlanRecord) in plans since Feature::TenantLimits.level(), restored BeforeTenants, grants none,
+    b'k' Token(TokenRecord) in tokens since Feature::AdminTokens.level(), restored WithTenants, grants one(Grant::Token),
+    b's' Subscription(SubscriptionRecord) in subscriptions since Feature::Topics.level(), restored WithQueues, grants one(Grant::Subscription),
+    b'x' Certificate(CertificateRecord) in certificates since Feature::Topics.level(), restored WithTenants, grants none,
+    b'r' Rule(RuleRecord) in rules since Feature::Events.level(), restored WithQueues, grants Grant::of_rule,
+    b'i' Issuer(IssuerRecord) in issuers since Feature::WebIdentity.level(), restored WithTenants, grants one(Grant::Issuer),
+    b'a' IamRole(IamRoleRecord) in iam_roles since Feature::WebIdentity.level(), restored WithTenants, grants one(Grant::IamRole),
+    b'o' Provenance(ProvenanceRecord) in provenance since Feature::WebIdentity.level(), restored WithTenants, grants none,
+    b'v' Grant(GrantRecord) in grants since Feature::GrantRecords.level(), restored WithQueues, grants none,
     #[cfg(test)]
-    b'~' Note(note::Note) in notes since FormatLevel::LATEST, restored Never,
+    b'~' Note(note::Note) in notes since FormatLevel::LATEST, restored Never, grants none,
+}
+
+/// For a kind whose records let nobody in and send nothing out.
+fn none<R>(_: &Arc<R>) -> Option<Grant> {
+    None
+}
+
+/// For a kind of which each record is one grant.
+fn one<R>(grant: fn(Arc<R>) -> Grant) -> impl Fn(&Arc<R>) -> Option<Grant> {
+    move |record| Some(grant(Arc::clone(record)))
 }
 
 /// When a restore writes a kind of record: in the order of these variants, and then in that of [`RecordKind::ALL`].
@@ -219,6 +250,27 @@ impl Records {
         let plan = self.plans.by_key().get(plan.unwrap_or(DEFAULT_PLAN_NAME));
         let own = settings.map(|it| it.limits).unwrap_or_default();
         plan.map_or(own, |plan| own.or(plan.limits))
+    }
+
+    /// Whether the parent of a grant exists, and its tenant is not deleted.
+    pub fn has_parent(&self, parent: Parent) -> bool {
+        let owner = match parent {
+            Parent::Tenant(tenant) => Some(tenant),
+            Parent::Queue(queue) => self.queues.get(&queue).map(|record| record.tenant),
+        };
+        owner.is_some_and(|owner| {
+            self.tenants
+                .get(&owner)
+                .is_none_or(|record| !record.state.is_gone())
+        })
+    }
+
+    /// The time of the latest change of a tenant's grants whose record was dropped, in ms since the epoch.
+    pub fn forgotten_until_ms(&self, owner: TenantId) -> Option<u64> {
+        self.grants
+            .get(&GrantKey::of_forgotten(owner))?
+            .version
+            .changed_at_ms()
     }
 
     /// The digest of the kinds that a format level supports. Equal catalogues have equal digests.

@@ -27,6 +27,8 @@ pub struct Table<R: Record> {
     fingerprints: BTreeMap<FormatLevel, u64>,
     /// Removals by revision, as long as they are remembered. A copy has none.
     pub(crate) removals: BTreeMap<u64, Removal<R::Key, R::Remains>>,
+    /// What each key that the current command has changed had before. Empty between commands, and in a copy.
+    replaced: BTreeMap<R::Key, Option<Arc<R>>>,
 }
 
 /// The removal of a record.
@@ -95,6 +97,7 @@ impl<R: Record> Default for Table<R> {
             revisions: BTreeMap::new(),
             fingerprints: BTreeMap::new(),
             removals: BTreeMap::new(),
+            replaced: BTreeMap::new(),
         }
     }
 }
@@ -134,7 +137,12 @@ impl<R: Record> Table<R> {
     /// Adds or replaces a record, which has a new revision. Returns the one that it replaces.
     pub(crate) fn put(&mut self, record: impl Into<Arc<R>>) -> Option<Arc<R>> {
         let record: Arc<R> = record.into();
-        let replaced = self.remove(&record.key());
+        self.note_change(record.key());
+        self.insert(record)
+    }
+
+    fn insert(&mut self, record: Arc<R>) -> Option<Arc<R>> {
+        let replaced = self.take(&record.key());
         self.toggle_fingerprints(&record);
         self.revisions.insert(record.revision(), record.key());
         self.records.insert(record.key(), record);
@@ -143,6 +151,24 @@ impl<R: Record> Table<R> {
 
     /// Removes a record. The state machine also adds an entry to `removals`, with a new revision.
     pub(crate) fn remove(&mut self, key: &R::Key) -> Option<Arc<R>> {
+        self.note_change(key.clone());
+        self.take(key)
+    }
+
+    fn note_change(&mut self, key: R::Key) {
+        let before = self.records.get(&key).cloned();
+        self.replaced.entry(key).or_insert(before);
+    }
+
+    /// The records before and after the changes since the last call.
+    pub(super) fn take_changes(
+        &mut self,
+    ) -> impl Iterator<Item = (Option<Arc<R>>, Option<&Arc<R>>)> {
+        let replaced = std::mem::take(&mut self.replaced).into_iter();
+        replaced.map(|(key, before)| (before, self.records.get(&key)))
+    }
+
+    fn take(&mut self, key: &R::Key) -> Option<Arc<R>> {
         let record = self.records.remove(key)?;
         self.toggle_fingerprints(&record);
         self.revisions.remove(&record.revision());
@@ -166,8 +192,8 @@ impl<R: Record> Table<R> {
 
     pub(super) fn apply(&mut self, update: Update<R>) {
         match update {
-            Update::Put(record) => self.put(record),
-            Update::Remove(key) => self.remove(&key),
+            Update::Put(record) => self.insert(record),
+            Update::Remove(key) => self.take(&key),
         };
     }
 }
@@ -249,7 +275,7 @@ impl<R: Kind + Checkpointed> AnyTable<R::Change> for Table<R> {
             if self.revisions.contains_key(&record.revision()) {
                 return Err(DecodeError::Repeated("revision"));
             }
-            if self.put(record).is_some() {
+            if self.insert(Arc::new(record)).is_some() {
                 return Err(DecodeError::Repeated("record key"));
             }
         }

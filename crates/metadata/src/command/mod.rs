@@ -24,6 +24,7 @@ use crate::command::event::error::EventError;
 use crate::command::queue::change_options::{ChangeOptions, ChangeOptionsError};
 use crate::command::queue::replace_replay::ReplaceReplay;
 use crate::command::restore::error::RestoreError;
+use crate::command::restore::grant::MergeGrant;
 use crate::command::restore::identity::RestoreIdentity;
 use crate::command::restore::queue::{FinishRestore, RestoreQueue};
 use crate::command::restore::rule::RestoreRule;
@@ -253,6 +254,8 @@ commands! {
     75 RestoreRule -> RecordRestored(Result<(), RestoreError>),
     /// Restores an issuer or IAM role.
     76 RestoreIdentity -> RecordRestored(Result<(), RestoreError>),
+    /// Adds what a backup or a copy of the catalogue knows of a grant.
+    77 MergeGrant -> RecordRestored(Result<(), RestoreError>),
 }
 
 /// For callers that choose the command at run time.

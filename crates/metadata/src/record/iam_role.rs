@@ -19,6 +19,9 @@ pub const SESSION_SECONDS: RangeInclusive<u32> = 900..=43_200;
 const ROLE_OVERHEAD_BYTES: usize = 1_024;
 const SUBJECT_OVERHEAD_BYTES: usize = 48;
 
+/// Follows the name of the issuer in a role that does not trust it. No issuer can have such a name, so every release rejects its tokens.
+const UNTRUSTED: &str = " (untrusted)";
+
 /// One role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IamRoleRecord {
@@ -50,7 +53,7 @@ pub struct IamRoleKey {
 /// The declaration of a role.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct IamRoleSettings {
-    /// The name of its issuer, which may have been deleted since.
+    /// The name of its issuer, which may have been deleted since. See also [`Self::distrust_issuer`].
     pub issuer: String,
     /// Patterns, one of which a token's `sub` claim must match.
     pub subjects: BTreeSet<String>,
@@ -66,6 +69,20 @@ pub struct IamRoleSettings {
 pub fn is_role_name(name: &str) -> bool {
     let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_+=,.@-".contains(&byte);
     (1..=64).contains(&name.len()) && name.bytes().all(is_allowed)
+}
+
+impl IamRoleSettings {
+    /// Lets nobody assume the role until its issuer is set again.
+    pub fn distrust_issuer(&mut self) {
+        if self.untrusted_issuer().is_none() {
+            self.issuer.push_str(UNTRUSTED);
+        }
+    }
+
+    /// The name of its issuer, if it does not trust that.
+    pub fn untrusted_issuer(&self) -> Option<&str> {
+        self.issuer.strip_suffix(UNTRUSTED)
+    }
 }
 
 impl IamRoleKey {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use crate::catalogue::record::plain_record;
 use crate::coded::{fields, variants, versioned};
+use crate::record::grant::digest_of;
 use crate::record::tenant_id::TenantId;
 
 /// The most issuers of a cluster. The metadata leader polls each.
@@ -93,6 +94,15 @@ impl IssuerRecord {
             modified_at_ms: now_ms,
             revision: 0,
         }
+    }
+
+    /// A digest of whose tokens it accepts, and for which tenants. A namesake with the same one counts as the same issuer.
+    pub fn trust(&self) -> u64 {
+        let mut source = self.settings.source.clone();
+        if let KeySource::Discovery { ca } | KeySource::JwksUrl { ca, .. } = &mut source {
+            *ca = None;
+        }
+        digest_of(&(self.settings.url.clone(), (self.settings.tenant, source)))
     }
 
     /// Whether the roles of a tenant may use it.

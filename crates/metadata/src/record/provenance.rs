@@ -31,9 +31,6 @@ pub trait Inheritable: Record {
     /// When it was created. A restore keeps that, unlike its id.
     fn created_at_ms(&self) -> u64;
 
-    /// Orders its copies: a change raises it, and a restore keeps it.
-    fn recency(&self) -> (u64, u64);
-
     /// Identifies it in every cluster.
     fn provenance_key(&self) -> String {
         let owner = self
@@ -63,10 +60,6 @@ impl Inheritable for IssuerRecord {
     fn created_at_ms(&self) -> u64 {
         self.created_at_ms
     }
-
-    fn recency(&self) -> (u64, u64) {
-        (self.modified_at_ms, self.keys_changed_at_ms)
-    }
 }
 
 impl Inheritable for IamRoleRecord {
@@ -80,10 +73,6 @@ impl Inheritable for IamRoleRecord {
 
     fn created_at_ms(&self) -> u64 {
         self.created_at_ms
-    }
-
-    fn recency(&self) -> (u64, u64) {
-        (self.modified_at_ms, self.generation)
     }
 }
 

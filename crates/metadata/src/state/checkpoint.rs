@@ -134,6 +134,9 @@ impl ClusterState {
         }
         self.rule_totals = RuleTotals::of(self.records.rules.values());
         self.iam_role_bytes = self.sum_iam_role_bytes();
+        for record in self.records.grants.values() {
+            self.former_grants.add(record);
+        }
         for token in self.records.tokens.values() {
             self.tenants.index_token(token, true);
         }

@@ -1,8 +1,11 @@
 //! Issuers and IAM roles: writing and removing their records.
 
+use hikyaku_queue::Feature;
+
 use super::ClusterState;
 use crate::catalogue::table::Removal;
 use crate::ensure::{Checked, ensure};
+use crate::record::grant::{GrantKey, Standing};
 use crate::record::iam_role::{IamRoleKey, IamRoleRecord};
 use crate::record::issuer::IssuerRecord;
 use crate::record::provenance::{Inheritable, ProvenanceRecord};
@@ -41,8 +44,31 @@ impl ClusterState {
 
     pub(crate) fn put_issuer(&mut self, mut issuer: IssuerRecord) {
         self.record_owner(issuer.owner());
+        if self.issuer(&issuer.name).is_none() && self.formats.supports(Feature::GrantRecords) {
+            self.protect_roles_from(&issuer);
+        }
         issuer.revision = self.next_revision();
         self.records.issuers.put(issuer);
+    }
+
+    /// The roles of a deleted issuer trust a new one of its name only if that has the same URL and keys.
+    fn protect_roles_from(&mut self, namesake: &IssuerRecord) {
+        let deleted = self.records.grants.get(&name_key(&namesake.name));
+        if deleted.is_some_and(|record| record.standing == Standing::Orphaned(namesake.trust())) {
+            return;
+        }
+        let roles = self
+            .records
+            .iam_roles
+            .values()
+            .filter(|role| role.settings.issuer == namesake.name);
+        for mut role in Vec::from_iter(roles.cloned()) {
+            role.settings.distrust_issuer();
+            role.modified_at_ms = self
+                .time_of_day()
+                .max(role.modified_at_ms.saturating_add(1));
+            self.put_iam_role(role);
+        }
     }
 
     pub(crate) fn put_iam_role(&mut self, mut role: IamRoleRecord) {
@@ -56,7 +82,10 @@ impl ClusterState {
 
     /// `None` if it did not exist.
     pub(crate) fn remove_issuer(&mut self, name: String) -> Option<()> {
-        self.records.issuers.remove(&name)?;
+        let issuer = self.records.issuers.remove(&name)?;
+        if self.formats.supports(Feature::GrantRecords) {
+            self.record_change(name_key(&name), 0, Standing::Orphaned(issuer.trust()));
+        }
         let (revision, removal) = (self.next_revision(), Removal::new(name, self.now));
         self.records.issuers.removals.insert(revision, removal);
         Some(())
@@ -116,4 +145,9 @@ impl ClusterState {
             "roles are counted",
         )
     }
+}
+
+/// The key of the record that has the [`IssuerRecord::trust`] of the last issuer of a name.
+fn name_key(name: &str) -> GrantKey {
+    GrantKey::new(TenantId::SYSTEM, &format!("name of issuer {name}"))
 }

@@ -7,6 +7,8 @@ pub(crate) mod changes;
 mod checkpoint;
 mod deliveries;
 mod events;
+pub(crate) mod former_grants;
+mod grants;
 mod groups;
 pub(crate) mod idempotency_keys;
 mod identities;
@@ -26,6 +28,7 @@ mod tenants;
 use crate::catalogue::Records;
 use crate::record::cluster::{ClusterRecord, ClusterSettings};
 use crate::record::tenant_id::TenantId;
+use former_grants::FormerGrants;
 use hikyaku_queue::{Descriptor, FormatLevel, PartitionId, QueueId};
 use idempotency_keys::IdempotencyKeys;
 use occupancy::Occupancy;
@@ -63,6 +66,7 @@ pub struct ClusterState {
     pub(crate) tenants: Tenants,
     pub(crate) subscription_index: SubscriptionIndex,
     pub(crate) rule_totals: RuleTotals,
+    pub(crate) former_grants: FormerGrants,
     /// The charged size of all IAM roles.
     pub(crate) iam_role_bytes: usize,
     /// How many live topics there are, by owner and by whether they are FIFO.
@@ -115,6 +119,7 @@ impl ClusterState {
             tenants: Tenants::default(),
             subscription_index: SubscriptionIndex::default(),
             rule_totals: RuleTotals::default(),
+            former_grants: FormerGrants::default(),
             iam_role_bytes: 0,
             topic_counts: BTreeMap::new(),
             names: BTreeMap::new(),

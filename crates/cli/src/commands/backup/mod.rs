@@ -387,6 +387,11 @@ impl Prune {
                 "kept {id}: it has revocations or keys that apply to a remaining backup"
             ));
         }
+        for id in &pruned.kept_for_restore {
+            note(&format!(
+                "kept {id}: a restore of it is running, or was interrupted"
+            ));
+        }
         if pruned.is_deferred {
             note(
                 "a backup is running, or was interrupted in the last 5 minutes; a later prune frees the space",

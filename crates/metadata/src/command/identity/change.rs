@@ -37,7 +37,7 @@ pub enum IdentityChange {
         /// The new key source.
         source: Option<KeySource>,
     },
-    /// Deletes an issuer. Its roles stay, and cannot be assumed until another has its name.
+    /// Deletes an issuer. Its roles stay, and cannot be assumed until it is created again, or they are given another.
     DeleteIssuer {
         /// Its name.
         name: String,

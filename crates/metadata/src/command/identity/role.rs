@@ -1,5 +1,7 @@
 //! Declares an IAM role.
 
+use hikyaku_queue::Feature;
+
 use super::error::IdentityError;
 use super::limits::{CLUSTER_ROLES_MIB, TENANT_ROLES_MIB, are_claim_values};
 use crate::record::iam_role::{
@@ -20,8 +22,10 @@ pub(super) fn put(
     check(&key.name, &settings)?;
     IdentityError::NoSuchTenant(key.tenant).unless(state.can_own_identities(key.tenant))?;
     let before = state.iam_role(&key);
+    if settings.untrusted_issuer().is_some() {
+        IdentityError::UnusableIssuer.unless(state.formats.supports(Feature::GrantRecords))?;
     // A role whose issuer was deleted can still be restricted, before that issuer returns.
-    if before.is_none_or(|role| role.settings.issuer != settings.issuer) {
+    } else if before.is_none_or(|role| role.settings.issuer != settings.issuer) {
         let issuer = state.issuer(&settings.issuer);
         IdentityError::UnusableIssuer
             .unless(issuer.is_some_and(|issuer| issuer.serves(key.tenant)))?;
@@ -46,7 +50,9 @@ pub(super) fn put(
 
 pub(super) fn check(name: &str, settings: &IamRoleSettings) -> Result<(), IdentityError> {
     IdentityError::InvalidRoleName.unless(is_role_name(name))?;
-    IdentityError::UnusableIssuer.unless(is_name(&settings.issuer))?;
+    IdentityError::UnusableIssuer.unless(is_name(
+        settings.untrusted_issuer().unwrap_or(&settings.issuer),
+    ))?;
     IdentityError::InvalidSubjects.unless(are_claim_values(&settings.subjects))?;
     IdentityError::InvalidDuration
         .unless(SESSION_SECONDS.contains(&settings.max_session_seconds))?;

@@ -29,6 +29,9 @@ pub enum RestoreError {
     /// The queue cannot be created.
     #[error(transparent)]
     Queue(#[from] CreateQueueError),
+    /// A change that a rollback lost cannot be repeated.
+    #[error("the change was rejected")]
+    ChangeRejected,
 }
 
 variants!(RestoreError, "error of restoring a record", {
@@ -39,4 +42,5 @@ variants!(RestoreError, "error of restoring a record", {
     5 => KeyTaken(tenant),
     6 => Tenant(error),
     7 => Queue(error),
+    8 => ChangeRejected,
 });

@@ -1,0 +1,243 @@
+//! Turns what clusters know of a grant into claims, and the verdict on them into the grant to restore.
+//!
+//! The record of a grant is exact. Without one, as below format level 16, a claim follows from the grant's revision, its
+//! tenant's lineage, or its provenance.
+
+use hikyaku_metadata::{
+    Claim, Grant, GrantKey, GrantKind, GrantRecord, GrantVersion, Inheritable, InheritedValue,
+    Lineage, Origin, ProvenanceRecord, Standing, TenantId, TenantState, decide, digest_of_text,
+};
+
+use super::cluster_history::{ClusterHistory, ParentIdentity};
+
+/// By how much the end of a backup and the times in its records may disagree.
+const CLOCK_TOLERANCE_MS: u64 = 60_000;
+
+/// The terms of a grant that may have changed in a way that nothing shows.
+const UNKNOWN_TERMS: u64 = u64::MAX;
+
+/// Stands for a cluster in the versions of issuers and roles, whose time of change orders their copies in all clusters.
+const ANY_CLUSTER: u128 = 0;
+
+/// What is in force for a grant.
+pub(super) struct Ruling {
+    /// `None` if it was removed.
+    pub terms: Option<u64>,
+    /// The grant with these terms, or else as it was asked about.
+    pub grant: Grant,
+    /// Whether clusters disagree, or no backup has the grant with these terms.
+    pub is_doubtful: bool,
+    /// The cluster whose claim holds.
+    pub cluster: u128,
+    origin: Origin,
+    /// What the restored cluster is to know.
+    pub record: GrantRecord,
+}
+
+/// The claim of one cluster.
+struct Witness<'a> {
+    cluster: &'a ClusterHistory,
+    claim: Claim,
+    /// Where a lineage would say that its terms were set.
+    origin: Origin,
+}
+
+impl Ruling {
+    /// What a lineage stores of it; nothing for the default terms.
+    pub fn to_inherited(&self) -> Option<InheritedValue> {
+        let digest = self.terms.filter(|terms| *terms != 0)?;
+        Some(InheritedValue {
+            origin: self.origin,
+            digest,
+        })
+    }
+}
+
+/// The key of a grant in [`Lineage::values`], if it has one. The texts are a stored format.
+pub(super) fn lineage_subject(grant: &Grant) -> Option<u64> {
+    match grant {
+        Grant::Tenant(_) | Grant::TenantState(_) | Grant::Policy(_) => Some(grant.key().digest),
+        Grant::KeyState(_, id) => Some(digest_of_text(&format!("state {id}"))),
+        Grant::AccessKey(_, id) => Some(digest_of_text(&format!("restrictions {id}"))),
+        _ => None,
+    }
+}
+
+/// Decides about a grant. `clusters` begins with that of the backup. `has_removed` tells whether one that lacks the grant
+/// has had it. `None` if none knows of it.
+pub(super) fn judge(
+    grant: &Grant,
+    clusters: &[&ClusterHistory],
+    has_removed: impl Fn(&ClusterHistory) -> bool,
+) -> Option<Ruling> {
+    let (key, kind, own) = (grant.key(), grant.kind(), clusters[0]);
+    let mut witnesses: Vec<_> = clusters
+        .iter()
+        .filter_map(|cluster| cluster.witness(grant, key, &has_removed))
+        .collect();
+    let is_off = |witness: &Witness<'_>| kind.is_switch() && witness.claim.terms != Some(0);
+    if witnesses
+        .first()
+        .is_some_and(|first| first.cluster.id == own.id && is_off(first))
+    {
+        // A drill has not replaced production once that has a later backup, so it switches nothing on.
+        witnesses.retain(|witness| is_off(witness) || witness.cluster.position >= own.position);
+    }
+    let claims: Vec<_> = witnesses
+        .iter()
+        .map(|witness| witness.claim.clone())
+        .collect();
+    let verdict = decide(kind, &claims)?;
+    let Witness {
+        cluster,
+        claim,
+        origin,
+    } = &witnesses[verdict.claim];
+
+    let held = witnesses
+        .iter()
+        .filter_map(|witness| Some(&witness.cluster.held.get(&key)?.0));
+    let values = held
+        .chain([grant])
+        .filter(|value| Some(value.terms()) == claim.terms);
+    let value = values.rev().max_by_key(|value| match value {
+        Grant::Issuer(issuer) => issuer.keys_changed_at_ms,
+        _ => 0,
+    });
+    Some(Ruling {
+        terms: claim.terms,
+        grant: value.unwrap_or(grant).clone(),
+        is_doubtful: verdict.is_conflict
+            || (claim.terms.is_some() && value.is_none() && !kind.is_switch()),
+        cluster: cluster.id,
+        origin: *origin,
+        record: GrantRecord {
+            key,
+            version: verdict.version,
+            base: claim.base.or(claim.terms).unwrap_or(0),
+            standing: claim.terms.map_or(Standing::Revoked, |_| Standing::Held),
+            revision: 0,
+        },
+    })
+}
+
+fn version_of(Origin { cluster, revision }: Origin) -> GrantVersion {
+    GrantVersion::of_revisions([(cluster, revision)])
+}
+
+impl ClusterHistory {
+    fn witness(
+        &self,
+        grant: &Grant,
+        key: GrantKey,
+        has_removed: impl Fn(&Self) -> bool,
+    ) -> Option<Witness<'_>> {
+        let (held, seen_at_ms) = self
+            .held
+            .get(&key)
+            .map(|(held, at_ms)| (held, *at_ms))
+            .unzip();
+        // A deleted tenant is restored as suspended, so only an active one undoes a deletion.
+        if matches!(held, Some(Grant::Tenant(record)) if record.state == TenantState::Suspended) {
+            return None;
+        }
+        let (terms, no_lineage) = (held.map(Grant::terms), Lineage::default());
+        let tenant = self
+            .current
+            .get(&key.owner)
+            .map(|record| &**record)
+            .or(self.tenant(key.owner));
+        let lineage = tenant.map_or(&no_lineage, |record| &record.lineage);
+        let subject = lineage_subject(grant);
+        let inherited = subject.and_then(|subject| lineage.values.get(&subject));
+        let (cluster, revision) = match held {
+            Some(Grant::Issuer(issuer)) => (ANY_CLUSTER, issuer.modified_at_ms),
+            Some(Grant::IamRole(role)) => (ANY_CLUSTER, role.modified_at_ms),
+            held => (self.id, held.map_or(0, Grant::revision)),
+        };
+        let recorded = Origin { cluster, revision };
+        let origin = inherited
+            .filter(|value| Some(value.digest) == terms)
+            .map_or(recorded, |value| value.origin);
+
+        let exact = self
+            .records
+            .get(&key)
+            .and_then(|record| Claim::of_record(record, terms));
+        let mut claim = match (exact, self.forgotten_after(grant, seen_at_ms)) {
+            (Some(claim), _) => claim,
+            (None, _) if held.is_none() => {
+                has_removed(self).then(|| self.claim_at(None, self.finished_at_ms))?
+            }
+            (None, Some(until_ms)) => self.claim_at(Some(UNKNOWN_TERMS), until_ms),
+            (None, None) => {
+                let is_copy = subject.is_some()
+                    && !lineage.is_empty()
+                    && lineage.values.len() < Lineage::VALUES_MAX;
+                Claim {
+                    terms,
+                    version: version_of(origin),
+                    base: inherited.map(|value| value.digest).or(is_copy.then_some(0)),
+                    is_blank_copy: is_copy && inherited.is_none() && terms == Some(0),
+                    ..Claim::default()
+                }
+            }
+        };
+        let seen = [recorded]
+            .into_iter()
+            .chain(inherited.map(|value| value.origin));
+        claim.seen = seen.fold(
+            GrantVersion::of_revisions(lineage.clusters.clone()),
+            |all, origin| all.merged(&version_of(origin)),
+        );
+        Some(Witness {
+            cluster: self,
+            claim,
+            origin,
+        })
+    }
+
+    fn claim_at(&self, terms: Option<u64>, at_ms: u64) -> Claim {
+        Claim {
+            terms,
+            version: GrantVersion::at(self.id, at_ms),
+            ..Claim::default()
+        }
+    }
+
+    /// Until when records of the grant's tenant were dropped, if that is after the last backup with the grant.
+    fn forgotten_after(&self, grant: &Grant, seen_at_ms: Option<u64>) -> Option<u64> {
+        // The first record is never dropped, and the grant of a key speaks for its state.
+        if matches!(grant.kind(), GrantKind::Tenant | GrantKind::KeyState) {
+            return None;
+        }
+        let forgotten = self.records.get(&GrantKey::of_forgotten(grant.owner()))?;
+        forgotten
+            .version
+            .changed_at_ms()
+            .filter(|until_ms| Some(*until_ms) > seen_at_ms)
+    }
+
+    /// The provenance that a copy of one of its issuers or roles gets.
+    pub fn provenance_of(&self, record: &impl Inheritable) -> ProvenanceRecord {
+        let key = record.provenance_key();
+        let creator = self
+            .provenance
+            .get(&key)
+            .map_or(self.id, |inherited| inherited.creator);
+        ProvenanceRecord {
+            key,
+            creator,
+            revision: 0,
+        }
+    }
+
+    /// Whether it had created an issuer or role by its last backup with the owner, or was given it by a restore.
+    pub fn has_had(&self, origin: &ProvenanceRecord, created_at_ms: u64) -> bool {
+        let owner = ParentIdentity::Tenant(origin.owner().unwrap_or(TenantId::SYSTEM));
+        let is_created =
+            |until_ms: &u64| created_at_ms.saturating_sub(CLOCK_TOLERANCE_MS) <= *until_ms;
+        self.provenance.contains_key(&origin.key)
+            || (origin.creator == self.id && self.listed.get(&owner).is_some_and(is_created))
+    }
+}

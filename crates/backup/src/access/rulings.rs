@@ -1,0 +1,84 @@
+//! Collects what a restore has decided about grants: for its report, and for the records that it gives the cluster.
+
+use std::collections::BTreeMap;
+
+use hikyaku_metadata::{Endpoint, Grant, GrantKey, GrantKind, GrantRecord, Parent};
+
+use super::evidence::Ruling;
+
+/// See the module.
+#[derive(Default)]
+pub(crate) struct Rulings {
+    /// The records to pass on, with the terms that are in force; `None` for a former grant.
+    pub records: BTreeMap<GrantKey, (GrantRecord, Option<u64>)>,
+    /// Each is for the operator if its parent is restored.
+    pub warnings: Vec<(Parent, String)>,
+}
+
+impl Rulings {
+    /// Notes the ruling on a grant, which has the ids of the backup. `own` is the backup's cluster.
+    pub(super) fn add(&mut self, grant: &Grant, ruling: &Ruling, own: u128) {
+        let (kind, cluster) = (grant.kind(), ruling.cluster);
+        // Most queues have never had a policy.
+        if kind != GrantKind::Policy
+            || ruling.terms != Some(0)
+            || ruling.is_doubtful
+            || ruling.record.version.is_recorded()
+        {
+            self.records
+                .insert(ruling.record.key, (ruling.record.clone(), ruling.terms));
+        }
+        // A restore takes these from the cluster's latest backup, where they are simply absent.
+        let is_routine = cluster == own
+            && matches!(
+                kind,
+                GrantKind::AccessKey | GrantKind::Issuer | GrantKind::IamRole
+            );
+        let is_changed = ruling.terms != Some(grant.terms());
+        let text = match (kind, ruling.terms) {
+            (GrantKind::Tenant, _) => return,
+            (_, None) if is_routine => return,
+            (_, None) => {
+                format!("is not restored, because it was deleted in cluster {cluster:032x}")
+            }
+            _ if ruling.is_doubtful => format!(
+                "{}, because its last change in cluster {cluster:032x} is in no backup or conflicts with another cluster's; check it",
+                disabled_text(grant)
+            ),
+            (GrantKind::TenantState, Some(1..)) if is_changed => {
+                format!("is restored as suspended, as it is in cluster {cluster:032x}")
+            }
+            (
+                GrantKind::TenantState
+                | GrantKind::KeyState
+                | GrantKind::AccessKey
+                | GrantKind::Policy,
+                _,
+            ) => return,
+            _ if is_changed && !is_routine => {
+                format!("is restored as it was changed in cluster {cluster:032x}; check it")
+            }
+            _ => return,
+        };
+        self.warn(grant, &text);
+    }
+
+    pub(super) fn warn(&mut self, grant: &Grant, text: &str) {
+        self.warnings
+            .push((grant.parent(), format!("{grant} {text}")));
+    }
+}
+
+fn disabled_text(grant: &Grant) -> &'static str {
+    match grant {
+        Grant::Tenant(_) | Grant::TenantState(_) => "is restored as suspended",
+        Grant::AccessKey(..) | Grant::KeyState(..) | Grant::Rule(_) => "is restored as disabled",
+        Grant::RuleTarget(..) => "is restored with its rule disabled",
+        Grant::IamRole(_) => "is restored without trusting its issuer",
+        Grant::Policy(_) => "is restored without its Allow statements",
+        Grant::Subscription(subscription) if matches!(subscription.endpoint, Endpoint::Url(_)) => {
+            "is restored as paused"
+        }
+        Grant::Token(_) | Grant::Issuer(_) | Grant::Subscription(_) => "is not restored",
+    }
+}

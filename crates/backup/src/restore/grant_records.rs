@@ -1,0 +1,73 @@
+//! Gives the cluster the records of the grants that it gets, and of those that were revoked. Its own backups then have
+//! them, and its later changes replace those that it inherited.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hikyaku_metadata::{Grant, GrantKey, GrantKind, RecordKind, Records, Standing, TenantId};
+
+use super::plan::{Plan, Sides};
+use super::records::select;
+
+impl Plan {
+    /// Follows all other steps. `now_ms` is the cluster's time of day.
+    pub fn add_grant_records(&mut self, sides: &Sides<'_>, now_ms: u64) {
+        let existing: BTreeSet<GrantKey> =
+            sides.target.all_grants().iter().map(Grant::key).collect();
+        let given: BTreeMap<GrantKey, Grant> = self
+            .all_grants(sides)
+            .into_iter()
+            .map(|grant| (grant.key(), grant))
+            .collect();
+        let mut owners: BTreeSet<_> = given.keys().map(|key| key.owner).collect();
+        owners.extend(self.is_whole.then_some(TenantId::SYSTEM));
+        for (key, (record, terms)) in &sides.access.rulings.records {
+            let mut record = record.clone();
+            let is_due = match given.get(key) {
+                Some(grant) => {
+                    // The restore itself has disabled it, or brings a deleted tenant back.
+                    if *terms != Some(grant.terms()) {
+                        record.version.advance(sides.target_cluster, now_ms);
+                    }
+                    let is_of_tenant =
+                        matches!(grant.kind(), GrantKind::Tenant | GrantKind::TenantState);
+                    record.standing == Standing::Held
+                        && if is_of_tenant {
+                            sides.is_first_arrival(key.owner, self.merges)
+                        } else {
+                            !existing.contains(key)
+                        }
+                }
+                None => {
+                    record.standing != Standing::Held
+                        && owners.contains(&key.owner)
+                        && !existing.contains(key)
+                }
+            };
+            let is_known = sides
+                .target
+                .grants
+                .get(key)
+                .is_some_and(|known| known.version.covers(&record.version));
+            if is_due && !is_known && record.version.is_recorded() {
+                self.grant_records.push(record);
+            }
+        }
+    }
+
+    /// Those in the records that it sends.
+    fn all_grants(&self, sides: &Sides<'_>) -> Vec<Grant> {
+        let same_ids = self
+            .queues
+            .iter()
+            .map(|queue| (queue.descriptor.id, queue.descriptor.id.0))
+            .collect();
+        let mut records = Records::default();
+        for (_, record) in RecordKind::ALL
+            .iter()
+            .flat_map(|kind| select(*kind, self, sides, &same_ids))
+        {
+            records.apply(record);
+        }
+        records.all_grants()
+    }
+}

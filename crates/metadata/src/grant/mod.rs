@@ -1,0 +1,259 @@
+//! A *grant* is anything in the catalogue that lets someone in or sends data out.
+//!
+//! Changing or removing one leaves a record. From those, [`decide::decide`] tells what a restore or a rollback of the
+//! metadata may bring back.
+
+pub(crate) mod decide;
+mod disabled;
+
+use std::fmt;
+use std::sync::Arc;
+
+use hikyaku_queue::QueueId;
+
+use crate::record::grant::{GrantKey, digest_of, digest_of_text};
+use crate::record::hidden::QueueRole;
+use crate::record::iam_role::IamRoleRecord;
+use crate::record::issuer::IssuerRecord;
+use crate::record::queue::QueueRecord;
+use crate::record::rule::RuleRecord;
+use crate::record::subscription::{SubscriptionRecord, SubscriptionState};
+use crate::record::tenant::{AccessKeyState, TenantRecord, TenantState};
+use crate::record::tenant_id::TenantId;
+use crate::record::token::{TokenRecord, TokenRole};
+
+/// Declares [`Grant`] and [`GrantKind`] from one table.
+macro_rules! grants {
+    ($($(#[$doc:meta])+ $kind:ident($($field:ty),+),)+) => {
+        /// One grant, with the record that has it.
+        #[derive(Debug, Clone, PartialEq, Eq)]
+        pub enum Grant {
+            $($(#[$doc])+ $kind($($field),+),)+
+        }
+
+        /// A variant of [`Grant`].
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+        pub enum GrantKind {
+            $($(#[$doc])+ $kind,)+
+        }
+
+        impl GrantKind {
+            /// Every kind.
+            pub const ALL: &[Self] = &[$(Self::$kind),+];
+        }
+
+        impl Grant {
+            /// Its kind.
+            pub fn kind(&self) -> GrantKind {
+                match self {
+                    $(Self::$kind(..) => GrantKind::$kind,)+
+                }
+            }
+        }
+    };
+}
+
+grants! {
+    /// That a tenant is not deleted.
+    Tenant(Arc<TenantRecord>),
+    /// That a tenant is not suspended.
+    TenantState(Arc<TenantRecord>),
+    /// The access key with this id, with its policy and expiry.
+    AccessKey(Arc<TenantRecord>, String),
+    /// That this key is not disabled.
+    KeyState(Arc<TenantRecord>, String),
+    /// A token of the admin port.
+    Token(Arc<TokenRecord>),
+    /// An issuer.
+    Issuer(Arc<IssuerRecord>),
+    /// An IAM role, with its sessions.
+    IamRole(Arc<IamRoleRecord>),
+    /// The policy of a queue or topic, which may be empty.
+    Policy(Arc<QueueRecord>),
+    /// A subscription, with its filter.
+    Subscription(Arc<SubscriptionRecord>),
+    /// A rule, with its pattern or schedule, and whether it is enabled.
+    Rule(Arc<RuleRecord>),
+    /// The target with this id.
+    RuleTarget(Arc<RuleRecord>, String),
+}
+
+/// What a grant is deleted with. That revokes nothing: the grant returns if its parent is restored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Parent {
+    /// A tenant; [`TenantId::SYSTEM`] stands for the cluster.
+    Tenant(TenantId),
+    /// A queue, topic or bus.
+    Queue(QueueId),
+}
+
+impl GrantKind {
+    /// Whether such a grant is only on or off. Its terms are 0 while it is on.
+    pub fn is_switch(self) -> bool {
+        matches!(self, Self::Tenant | Self::TenantState | Self::KeyState)
+    }
+}
+
+impl Grant {
+    /// The terms of a switch. Lineages store them.
+    pub fn switch_terms(is_off: bool) -> u64 {
+        digest_of_text(if is_off { "set" } else { "" })
+    }
+
+    /// Its tenant, or [`TenantId::SYSTEM`].
+    pub fn owner(&self) -> TenantId {
+        match self {
+            Self::Tenant(record) | Self::TenantState(record) => record.tenant,
+            Self::AccessKey(record, _) | Self::KeyState(record, _) => record.tenant,
+            Self::Token(token) => match token.role {
+                TokenRole::Tenant(tenant) => tenant,
+                _ => TenantId::SYSTEM,
+            },
+            Self::Issuer(issuer) => issuer.settings.tenant.unwrap_or(TenantId::SYSTEM),
+            Self::IamRole(role) => role.key.tenant,
+            Self::Policy(queue) => queue.tenant,
+            Self::Subscription(subscription) => subscription.owner,
+            Self::Rule(rule) | Self::RuleTarget(rule, _) => rule.tenant,
+        }
+    }
+
+    /// What it is deleted with.
+    pub fn parent(&self) -> Parent {
+        match self {
+            Self::Policy(queue) => Parent::Queue(queue.descriptor.id),
+            Self::Subscription(subscription) => Parent::Queue(subscription.key.topic),
+            Self::Rule(rule) | Self::RuleTarget(rule, _) => Parent::Queue(rule.key.bus),
+            _ => Parent::Tenant(self.owner()),
+        }
+    }
+
+    /// Identifies it in every cluster, and tells it from a later namesake. The texts are a stored format.
+    pub fn key(&self) -> GrantKey {
+        let text = match self {
+            Self::Tenant(_) => "deletion".to_owned(),
+            Self::TenantState(_) => "suspension".to_owned(),
+            Self::AccessKey(record, id) => format!("key {id} {}", record.keys[id].created_at_ms),
+            Self::KeyState(record, id) => {
+                format!("key state {id} {}", record.keys[id].created_at_ms)
+            }
+            Self::Token(token) => format!("token {} {}", token.name, token.version()),
+            Self::Issuer(issuer) => format!("issuer {} {}", issuer.name, issuer.created_at_ms),
+            Self::IamRole(role) => format!("role {} {}", role.key.name, role.created_at_ms),
+            Self::Policy(queue) => format!("policy {} {}", queue.created_at_ms, queue.name),
+            Self::Subscription(subscription) => format!("subscription {}", subscription.key.id),
+            Self::Rule(rule) => format!("rule {}", rule.id),
+            Self::RuleTarget(rule, id) => format!("target {} {id}", rule.id),
+        };
+        GrantKey::new(self.owner(), &text)
+    }
+
+    /// A digest of what it allows; 0 for the default. Replicas and lineages compare these, so they must never change.
+    pub fn terms(&self) -> u64 {
+        match self {
+            Self::Tenant(record) => Self::switch_terms(record.state.is_gone()),
+            Self::TenantState(record) => Self::switch_terms(record.state == TenantState::Suspended),
+            Self::KeyState(record, id) => {
+                Self::switch_terms(record.keys[id].state == AccessKeyState::Disabled)
+            }
+            Self::AccessKey(record, id) => {
+                let restrictions = &record.keys[id].restrictions;
+                let expiry = restrictions.expires_at_ms.map(|at_ms| format!("{at_ms} "));
+                digest_of_text(
+                    &(expiry.unwrap_or_default()
+                        + restrictions.policy.as_deref().unwrap_or_default()),
+                )
+            }
+            Self::Token(_) => 0,
+            Self::Issuer(issuer) => digest_of(&issuer.settings),
+            Self::IamRole(role) => digest_of(&(role.generation, role.settings.clone())),
+            Self::Policy(queue) => digest_of_text(&queue.settings.policy),
+            Self::Subscription(subscription) => {
+                let mut attributes = subscription.attributes.clone();
+                subscription.set_replay(&mut attributes, None, 0);
+                digest_of(&(
+                    subscription.state == SubscriptionState::Confirmed,
+                    attributes,
+                ))
+            }
+            Self::Rule(rule) => {
+                let expression = rule
+                    .schedule
+                    .as_ref()
+                    .map(|schedule| schedule.expression.clone());
+                digest_of(&(rule.is_enabled, (rule.definition.clone(), expression)))
+            }
+            Self::RuleTarget(rule, id) => digest_of_text(&rule.targets[id]),
+        }
+    }
+
+    /// The revision of the record that has it.
+    pub fn revision(&self) -> u64 {
+        match self {
+            Self::Tenant(record) | Self::TenantState(record) => record.revision,
+            Self::AccessKey(record, _) | Self::KeyState(record, _) => record.revision,
+            Self::Token(token) => token.revision,
+            Self::Issuer(issuer) => issuer.revision,
+            Self::IamRole(role) => role.revision,
+            Self::Policy(queue) => queue.revision,
+            Self::Subscription(subscription) => subscription.revision,
+            Self::Rule(rule) | Self::RuleTarget(rule, _) => rule.revision,
+        }
+    }
+
+    /// The grants in the record of a tenant.
+    pub fn of_tenant(record: &Arc<TenantRecord>) -> Vec<Self> {
+        let mut grants = vec![Self::Tenant(record.clone())];
+        grants.extend((!record.state.is_gone()).then(|| Self::TenantState(record.clone())));
+        for id in record.keys.keys() {
+            grants.extend(
+                [Self::AccessKey, Self::KeyState].map(|kind| kind(record.clone(), id.clone())),
+            );
+        }
+        grants
+    }
+
+    /// The grant in the record of a queue or topic.
+    pub fn of_queue(record: &Arc<QueueRecord>) -> Option<Self> {
+        let has_policy = matches!(record.role(), QueueRole::Queue | QueueRole::Topic);
+        (has_policy && record.tenant != TenantId::SYSTEM).then(|| Self::Policy(record.clone()))
+    }
+
+    pub(crate) fn of_rule(record: &Arc<RuleRecord>) -> Vec<Self> {
+        let targets = record
+            .targets
+            .keys()
+            .map(|id| Self::RuleTarget(record.clone(), id.clone()));
+        std::iter::once(Self::Rule(record.clone()))
+            .chain(targets)
+            .collect()
+    }
+}
+
+/// Names it for an operator, without secrets.
+impl fmt::Display for Grant {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Tenant(record) | Self::TenantState(record) => {
+                return write!(formatter, "tenant {}", record.name);
+            }
+            Self::AccessKey(record, id) | Self::KeyState(record, id) => {
+                return write!(formatter, "access key {id} of tenant {}", record.name);
+            }
+            Self::Token(token) => write!(formatter, "token {}", token.name),
+            Self::Issuer(issuer) => write!(formatter, "issuer {}", issuer.name),
+            Self::IamRole(role) => write!(formatter, "IAM role {}", role.key.name),
+            Self::Policy(queue) => write!(formatter, "the policy of {}", queue.own_name()),
+            Self::Subscription(subscription) => {
+                write!(formatter, "subscription {}", subscription.key.id)
+            }
+            Self::Rule(rule) => write!(formatter, "rule {}", rule.key.name),
+            Self::RuleTarget(rule, id) => {
+                write!(formatter, "target {id} of rule {}", rule.key.name)
+            }
+        }?;
+        match self.owner() {
+            TenantId::SYSTEM => Ok(()),
+            owner => write!(formatter, " of tenant {owner}"),
+        }
+    }
+}

@@ -1,0 +1,165 @@
+//! The record that a grant gets with its first change or its removal. It has only digests, so it names nothing of an erased tenant.
+
+use std::collections::BTreeMap;
+
+use sha2::{Digest, Sha256};
+
+use crate::catalogue::record::{RecordKey, plain_record};
+use crate::codec::Writer;
+use crate::coded::{Coded, fields, variants, versioned};
+use crate::record::tenant_id::TenantId;
+
+/// Marks a count of a version that is the time of a recorded change, which is later than every change without a record.
+const RECORDED: u64 = 1 << 63;
+
+/// What has happened to one grant.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct GrantRecord {
+    /// The grant.
+    pub key: GrantKey,
+    /// Its changes, here and in the clusters that it was restored from.
+    pub version: GrantVersion,
+    /// Its terms before the first of those.
+    pub base: u64,
+    /// Whether it exists.
+    pub standing: Standing,
+    /// The metadata revision of this record.
+    pub revision: u64,
+}
+
+/// Identifies a grant in every cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct GrantKey {
+    /// Its tenant, or [`TenantId::SYSTEM`].
+    pub owner: TenantId,
+    /// A digest of its kind and name.
+    pub digest: u64,
+}
+
+/// Whether a grant exists.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Standing {
+    /// The catalogue has it.
+    Held,
+    /// It had these terms when it was deleted with its parent.
+    Orphaned(u64),
+    /// It was removed.
+    Revoked,
+}
+
+/// A version vector: for each cluster, its latest change of a grant.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct GrantVersion(BTreeMap<u128, u64>);
+
+impl GrantKey {
+    /// That of the grant with this text as its identity.
+    pub fn new(owner: TenantId, text: &str) -> Self {
+        Self {
+            owner,
+            digest: digest_of_text(text),
+        }
+    }
+
+    /// That of the record whose version tells up to when the records of a tenant's former grants were dropped.
+    pub fn of_forgotten(owner: TenantId) -> Self {
+        Self::new(owner, "forgotten")
+    }
+}
+
+impl GrantVersion {
+    /// For changes without a record: revisions of their clusters at or after them.
+    pub fn of_revisions(revisions: impl IntoIterator<Item = (u128, u64)>) -> Self {
+        Self(
+            revisions
+                .into_iter()
+                .map(|(cluster, revision)| (cluster, revision & !RECORDED))
+                .collect(),
+        )
+    }
+
+    /// One change at a time of day, in ms.
+    pub fn at(cluster: u128, at_ms: u64) -> Self {
+        Self([(cluster, RECORDED | at_ms)].into())
+    }
+
+    /// Adds a change. It counts as later than the cluster's others, whatever the clock shows.
+    pub fn advance(&mut self, cluster: u128, now_ms: u64) {
+        let count = self.0.entry(cluster).or_default();
+        *count = count.saturating_add(1).max(RECORDED | now_ms);
+    }
+
+    /// With the changes of another too.
+    #[must_use]
+    pub fn merged(mut self, other: &Self) -> Self {
+        for (cluster, count) in &other.0 {
+            let own = self.0.entry(*cluster).or_default();
+            *own = (*own).max(*count);
+        }
+        self
+    }
+
+    /// Whether it has all the changes of another.
+    pub fn covers(&self, other: &Self) -> bool {
+        other
+            .0
+            .iter()
+            .all(|(cluster, count)| self.0.get(cluster) >= Some(count))
+    }
+
+    /// Whether any of its changes was recorded.
+    pub fn is_recorded(&self) -> bool {
+        self.changed_at_ms().is_some()
+    }
+
+    /// The time of day of its latest recorded change, in ms.
+    pub fn changed_at_ms(&self) -> Option<u64> {
+        self.0.values().max()?.checked_sub(RECORDED)
+    }
+}
+
+/// The start of the SHA-256 of a text; 0 for an empty one.
+pub fn digest_of_text(text: &str) -> u64 {
+    if text.is_empty() {
+        0
+    } else {
+        digest_of_bytes(text.as_bytes())
+    }
+}
+
+pub(crate) fn digest_of(value: &impl Coded) -> u64 {
+    let mut writer = Writer::versioned(1);
+    value.write(&mut writer);
+    digest_of_bytes(&writer.finish())
+}
+
+fn digest_of_bytes(bytes: &[u8]) -> u64 {
+    let digest = Sha256::digest(bytes);
+    u64::from_be_bytes(std::array::from_fn(|position| digest[position]))
+}
+
+/// The owner, then the digest.
+impl RecordKey for GrantKey {
+    fn to_bytes(&self) -> Vec<u8> {
+        [self.owner.to_bytes(), self.digest.to_bytes()].concat()
+    }
+
+    fn from_bytes(bytes: &[u8]) -> Option<Self> {
+        let (owner, digest) = bytes.split_last_chunk()?;
+        Some(Self {
+            owner: TenantId::from_bytes(owner)?,
+            digest: u64::from_be_bytes(*digest),
+        })
+    }
+}
+
+variants!(Standing, "standing of a grant", {
+    1 => Held,
+    2 => Orphaned(terms),
+    3 => Revoked,
+});
+
+fields! { GrantKey { owner, digest } }
+fields! { GrantVersion { 0 } }
+fields! { GrantRecord { key, version, base, standing, revision } }
+versioned!(GrantRecord, 1);
+plain_record!(GrantRecord, key: GrantKey);

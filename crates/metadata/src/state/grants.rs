@@ -1,0 +1,99 @@
+//! Records what each command did to grants, and drops the oldest records of former grants.
+
+use std::collections::BTreeMap;
+
+use hikyaku_queue::Feature;
+
+use super::ClusterState;
+use crate::catalogue::table::Removal;
+use crate::grant::{Grant, GrantKind};
+use crate::record::grant::{GrantKey, GrantRecord, GrantVersion, Standing};
+
+impl ClusterState {
+    /// Compares the records that were replaced since the last call with those that replaced them. So no command can forget it.
+    pub(crate) fn record_grant_changes(&mut self) {
+        let (before, after) = self.records.take_changed_grants();
+        if !self.formats.supports(Feature::GrantRecords) {
+            return;
+        }
+        let mut before: BTreeMap<GrantKey, Grant> = before
+            .into_iter()
+            .map(|grant| (grant.key(), grant))
+            .collect();
+        for grant in after {
+            let key = grant.key();
+            let earlier_terms = before.remove(&key).map(|earlier| earlier.terms());
+            let has_returned = earlier_terms.is_none() && self.records.grants.get(&key).is_some();
+            if has_returned || earlier_terms.is_some_and(|terms| terms != grant.terms()) {
+                self.record_change(key, earlier_terms.unwrap_or(0), Standing::Held);
+            }
+        }
+        for (key, grant) in before {
+            // The record of its key says that it was removed.
+            if grant.kind() != GrantKind::KeyState && self.records.has_parent(grant.parent()) {
+                self.record_change(key, grant.terms(), Standing::Revoked);
+            } else if let Some(record) = self.records.grants.get(&key) {
+                let standing = Standing::Orphaned(grant.terms());
+                self.put_grant_record(GrantRecord {
+                    standing,
+                    ..record.clone()
+                });
+            }
+        }
+        self.forget_excess_grants();
+    }
+
+    /// `base` has the terms before the change.
+    pub(crate) fn record_change(&mut self, key: GrantKey, base: u64, standing: Standing) {
+        let known = self.records.grants.get(&key);
+        let (mut version, base) = known.map_or((GrantVersion::default(), base), |known| {
+            (known.version.clone(), known.base)
+        });
+        version.advance(self.cluster_id(), self.time_of_day());
+        self.put_grant_record(GrantRecord {
+            key,
+            version,
+            base,
+            standing,
+            revision: 0,
+        });
+    }
+
+    pub(crate) fn put_grant_record(&mut self, mut record: GrantRecord) {
+        record.revision = self.next_revision();
+        self.former_grants.add(&record);
+        if let Some(replaced) = self.records.grants.put(record) {
+            self.former_grants.remove(&replaced);
+        }
+    }
+
+    fn forget_excess_grants(&mut self) {
+        while let Some(key) = self.former_grants.excess() {
+            let dropped = self
+                .records
+                .grants
+                .remove(&key)
+                .expect("an indexed record exists");
+            self.former_grants.remove(&dropped);
+            let (revision, removal) = (self.next_revision(), Removal::new(key, self.now));
+            self.records.grants.removals.insert(revision, removal);
+
+            let key = GrantKey::of_forgotten(key.owner);
+            let until_ms = dropped
+                .version
+                .changed_at_ms()
+                .max(self.records.forgotten_until_ms(key.owner));
+            self.put_grant_record(GrantRecord {
+                key,
+                version: GrantVersion::at(self.cluster_id(), until_ms.unwrap_or(0)),
+                base: 0,
+                standing: Standing::Held,
+                revision: 0,
+            });
+        }
+    }
+
+    fn cluster_id(&self) -> u128 {
+        self.cluster().map_or(0, |cluster| cluster.cluster_id)
+    }
+}
