@@ -84,7 +84,7 @@ pub fn or_never(at: Option<&str>) -> String {
     at.map_or_else(|| "never".to_owned(), to_second)
 }
 
-fn now_seconds() -> u64 {
+pub fn now_seconds() -> u64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH);
     since_epoch.unwrap_or_default().as_secs()
 }

@@ -1,11 +1,13 @@
 //! The rules of a bus in parsed form.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, OnceLock};
 
-use hikyaku_cluster::{Catalogue, rule_target_id};
+use hikyaku_cluster::{Catalogue, KeyError, Node, rule_target_id};
 use hikyaku_events::arn::rule_arn;
 use hikyaku_events::pattern::EventPattern;
 use hikyaku_events::rule::Rule;
+use hikyaku_events::stored_target::StoredTarget;
 use hikyaku_events::target::Target;
 use hikyaku_events::transform::Transform;
 use hikyaku_metadata::{QueueRecord, RuleRecord};
@@ -14,6 +16,7 @@ use hikyaku_queue::{QueueId, SubscriptionId};
 
 use crate::address::Address;
 use crate::plan_cache::Cacheable;
+use crate::target_inputs;
 
 /// Estimated memory: of a bus or a rule, of a condition, of a name in the path of a key, and per byte of stored text.
 const ENTRY_BYTES: usize = 256;
@@ -46,6 +49,13 @@ pub struct PlannedTarget {
     pub address: Address,
     pub dead_letter: Option<Address>,
     pub message_group: Option<String>,
+    /// Present if its input is encrypted. Then `input` is set on first use, because a key may have to be unwrapped.
+    encrypted: Option<Box<StoredTarget>>,
+    input: OnceLock<PlannedInput>,
+}
+
+/// How a target's payload is made.
+pub struct PlannedInput {
     pub transform: Transform,
     /// How often the event is read for its payload, at most.
     pub passes: usize,
@@ -125,15 +135,48 @@ impl PlannedRule {
 
 impl PlannedTarget {
     fn parse(id: SubscriptionId, text: &str) -> Option<Self> {
-        let target = Target::decode(text)?;
+        let stored = StoredTarget::decode(text)?;
+        let target = &stored.target;
         Some(Self {
             id,
             address: Address::parse(&target.arn)?,
             dead_letter: target.dead_letter_arn().and_then(Address::parse),
             message_group: target.message_group_id().map(str::to_owned),
+            input: match stored.encrypted_input {
+                Some(_) => OnceLock::new(),
+                None => PlannedInput::parse(target)?.into(),
+            },
+            encrypted: stored.encrypted_input.is_some().then(|| Box::new(stored)),
+        })
+    }
+
+    pub async fn input(&self, node: &Node) -> Result<&PlannedInput, KeyError> {
+        if let Some(input) = self.input.get() {
+            return Ok(input);
+        }
+        let stored = self
+            .encrypted
+            .as_ref()
+            .expect("a plaintext input is parsed with its plan");
+        let target = Box::pin(target_inputs::decrypt(node, stored)).await?;
+        let input = PlannedInput::parse(&target).ok_or(KeyError::Corrupt)?;
+        Ok(self.input.get_or_init(|| input))
+    }
+}
+
+impl PlannedInput {
+    fn parse(target: &Target) -> Option<Self> {
+        let transformer = target.input_transformer.as_ref();
+        let paths = transformer.and_then(|transformer| transformer.input_paths_map.as_ref());
+        let placeholders = transformer.map_or(0, |transformer| {
+            transformer.input_template.matches('<').count()
+        });
+        Some(Self {
             transform: target.transform().ok()?,
-            // Each path starts with the one character, and each placeholder with the other.
-            passes: 1 + text.matches(['$', '<']).count(),
+            passes: 1
+                + usize::from(target.input_path.is_some())
+                + paths.map_or(0, BTreeMap::len)
+                + placeholders,
         })
     }
 }

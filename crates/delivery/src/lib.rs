@@ -15,6 +15,7 @@ pub mod policies;
 pub mod ports;
 mod replay;
 pub mod routing;
+pub mod target_inputs;
 mod topics;
 mod webhooks;
 

@@ -17,6 +17,7 @@ pub mod put_events;
 pub mod request;
 pub mod response;
 pub mod rule;
+pub mod stored_target;
 pub mod target;
 pub mod transform;
 

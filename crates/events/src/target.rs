@@ -10,7 +10,7 @@ use serde::{Deserialize, Deserializer};
 
 use crate::arn::{ARN_MAX, NAME_MAX, TargetKind, parse_target};
 use crate::error::EventsError;
-use crate::json::{self, is_json, shapes};
+use crate::json::{is_json, shapes};
 use crate::transform::{Path, Template, TemplateError, Transform};
 
 /// The longest `Input` or template, path or name of a path, and message group, in characters.
@@ -66,18 +66,6 @@ fn distinct_names<'de, D: Deserializer<'de>>(
 }
 
 impl Target {
-    /// The stored form.
-    #[must_use]
-    pub fn encode(&self) -> String {
-        json::encode(self)
-    }
-
-    /// Reads the stored form; `None` if its version is unknown.
-    #[must_use]
-    pub fn decode(stored: &str) -> Option<Self> {
-        json::decode(stored)
-    }
-
     /// The message group in a queue.
     #[must_use]
     pub fn message_group_id(&self) -> Option<&str> {

@@ -9,6 +9,7 @@ use crate::bus::BusSettings;
 use crate::json::is_json;
 use crate::request::Request;
 use crate::rule::Rule;
+use crate::stored_target::StoredTarget;
 use crate::target::Target;
 use crate::transform::{Transform, TransformError, TransformInput};
 
@@ -38,8 +39,20 @@ fn the_stored_forms_of_version_1_are_pinned() {
         r#""InputTransformer":{"InputTemplate":"t","InputPathsMap":{"n":"$"}},"SqsParameters":{"MessageGroupId":"g"},"#,
         r#""DeadLetterConfig":{"Arn":"d"},"RetryPolicy":{"MaximumRetryAttempts":1,"MaximumEventAgeInSeconds":60}}"#,
     );
-    assert_eq!(Target::decode(target).unwrap().encode(), target);
+    assert_eq!(StoredTarget::decode(target).unwrap().encode(), target);
     assert_eq!(Rule::decode(&rule.replacen('1', "2", 1)), None);
+}
+
+#[test]
+fn the_stored_form_of_an_encrypted_input_is_pinned() {
+    let plain = StoredTarget::decode(r#"1:{"Id":"i","Arn":"a","Input":"7"}"#).unwrap();
+    let input = plain.plaintext_input().unwrap();
+    assert_eq!(input, br#"1:{"Id":"","Arn":"","Input":"7"}"#);
+    let mut encrypted = plain.clone();
+    encrypted.set_encrypted_input(b"cipher".to_vec());
+    assert_eq!(encrypted.encode(), r#"2:Y2lwaGVy:1:{"Id":"i","Arn":"a"}"#);
+    assert_eq!(encrypted.with_input(&input), Some(plain.target));
+    assert_eq!(StoredTarget::decode(&encrypted.encode()), Some(encrypted));
 }
 
 #[test]

@@ -7,6 +7,7 @@ use hikyaku_events::action::Action;
 use hikyaku_events::error::EventsError;
 use hikyaku_events::request::{Operation, Request};
 use hikyaku_events::rule::Rule;
+use hikyaku_events::stored_target::StoredTarget;
 use hikyaku_events::target::{InputTransformer, Target as RuleTarget};
 use hikyaku_events::transform::TransformInput;
 use serde::de::IgnoredAny;
@@ -102,7 +103,19 @@ fn handle(input: &[u8]) -> Result<Seen, EventsError> {
         }
         Operation::PutTargets(targets) => {
             for target in targets {
-                assert_eq!(RuleTarget::decode(&target.encode()), Some(target));
+                let mut stored = StoredTarget::from(target.clone());
+                assert_eq!(
+                    StoredTarget::decode(&stored.encode()).as_ref(),
+                    Some(&stored)
+                );
+                if let Some(input) = stored.plaintext_input() {
+                    stored.set_encrypted_input(input.clone());
+                    assert_eq!(
+                        StoredTarget::decode(&stored.encode()).as_ref(),
+                        Some(&stored)
+                    );
+                    assert_eq!(stored.with_input(&input), Some(target));
+                }
             }
         }
         Operation::PutEvents(entries) => {

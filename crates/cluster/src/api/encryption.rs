@@ -36,6 +36,19 @@ impl Node {
         })
     }
 
+    /// Encrypts the input of a rule's target; `None` if the tenant does not encrypt, or if a member could not read it.
+    pub async fn seal_target_input(
+        &self,
+        tenant: TenantId,
+        plaintext: &[u8],
+    ) -> Result<Option<Vec<u8>>, KeyError> {
+        if self.catalogue().formats() < Feature::EncryptedTargets.level() {
+            return Ok(None);
+        }
+        let sealer = self.view().keys.sealer(tenant).await?;
+        Ok(sealer.map(|sealer| sealer.seal(plaintext).into()))
+    }
+
     /// Decrypts a stored body; returns plaintext unchanged.
     pub async fn open(&self, mut body: Bytes) -> Result<Bytes, KeyError> {
         self.view().keys.open(&mut body).await?;

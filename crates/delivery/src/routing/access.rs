@@ -1,7 +1,8 @@
 //! Whether a rule or a schedule may send to a target.
 //!
 //! Whoever wrote it was allowed to send there. For a schedule that takes the place of its role at AWS, so only a `Deny`
-//! stops it within its tenant. A rule is treated like a topic. Buses have no policies, and accept only their own tenant.
+//! stops it within its tenant. A rule is treated like a topic. The policy of another tenant's target must name the sender.
+//! Buses have no policies, and accept only their own tenant.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -83,6 +84,7 @@ impl Routing<'_> {
             action: target.action(),
             owner: &target.account,
             resource: &self.canonical_arn(sender, target),
+            must_name_sender: !is_own,
         };
         match access.decide(self.node, &record, &request) {
             Decision::Allowed => Ok(record),

@@ -269,12 +269,22 @@ impl Resolution<'_> {
         target: &'p PlannedTarget,
         input: &'p Input<'_>,
     ) -> Result<Result<Cow<'p, str>, Fault>, RoutingError> {
+        let planned = match target.input(self.routing.node).await {
+            Ok(planned) => planned,
+            Err(error) if error.is_temporary() => return Err(RoutingError::Unavailable),
+            Err(_) => {
+                let fault =
+                    Fault::rejected("the target's input cannot be decrypted; put the target again");
+                self.fail(&delivery(rule, target, input.json), &fault)?;
+                return Ok(Err(fault));
+            }
+        };
         let transform = |_| {
-            target
+            planned
                 .transform
                 .apply(&input.for_transforms, &rule.arn, &rule.record.key.name)
         };
-        let tests = TESTS_PER_ROUTE + input.tests() * target.passes as u64;
+        let tests = TESTS_PER_ROUTE + input.tests() * planned.passes as u64;
         let (payload, fault) = match self.compute(tests, 1, transform).await?.remove(0) {
             Ok(payload) if input.is_forwarded && target.address.kind == TargetKind::Bus => {
                 (payload, Fault::ThirdHop)

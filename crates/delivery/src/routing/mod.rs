@@ -47,7 +47,9 @@ pub struct Origin<'a> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RoutingError {
     /// A later attempt can succeed.
-    #[error("a target is being restored, or its signing certificate cannot be stored")]
+    #[error(
+        "a target is being restored, or its signing certificate or encryption key is unavailable"
+    )]
     Unavailable,
     /// A later release wrote it.
     #[error("the definition cannot be read")]

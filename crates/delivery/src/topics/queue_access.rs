@@ -45,6 +45,8 @@ pub(crate) struct ServiceRequest<'a> {
     pub action: PolicyAction,
     pub owner: &'a AccountId,
     pub resource: &'a str,
+    /// Whether a rule or schedule of another tenant sends. A subscription has the consent of the queue's owner instead.
+    pub must_name_sender: bool,
 }
 
 impl NamedQueue {
@@ -105,6 +107,7 @@ impl QueueAccess {
                 action: Action::SendMessage.in_policies(),
                 owner: &named.arn.account,
                 resource: &arn.to_string(),
+                must_name_sender: false,
             };
             self.decide(node, &queue, &request)
         };
@@ -145,6 +148,7 @@ impl QueueAccess {
             source_arn: Some(request.source_arn),
             ..ConditionContext::default()
         };
+        let must_name_sender = request.must_name_sender;
         let request = PolicyRequest {
             principal: &Principal::service(request.principal),
             action: request.action,
@@ -152,6 +156,10 @@ impl QueueAccess {
             resource: request.resource,
             context: &context,
         };
-        request.decide(self.policies.of(target).as_deref(), None)
+        let policy = self.policies.of(target);
+        match must_name_sender {
+            true => request.decide_for_sender(policy.as_deref()),
+            false => request.decide(policy.as_deref(), None),
+        }
     }
 }

@@ -9,11 +9,12 @@ use hikyaku_admin_api::buses::{
     UpdateBus,
 };
 use hikyaku_aws::protocol::Input;
+use hikyaku_delivery::target_inputs;
 use hikyaku_events::action::Action;
 use hikyaku_events::error::EventsError;
 use hikyaku_events::request::Request;
 use hikyaku_events::rule::Rule;
-use hikyaku_events::target::Target;
+use hikyaku_events::stored_target::StoredTarget;
 use hikyaku_metadata::{QueueRecord, RuleRecord, SourceKind, TARGETS_PER_RULE};
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 use serde_json::{Value, json};
@@ -67,9 +68,29 @@ pub(super) fn rule_attributes(
     Ok(AttributeTable::RULE.attributes(&members, &call.home()))
 }
 
-pub(super) fn target_attributes(call: &Operator<'_>, stored: &str) -> Result<Attributes, SqsError> {
-    let target = Target::decode(stored).ok_or_else(unreadable)?;
+/// Without the input, if that can never be decrypted.
+pub(super) async fn target_attributes(
+    call: &Operator<'_>,
+    text: &str,
+) -> Result<Attributes, SqsError> {
+    let stored = StoredTarget::decode(text).ok_or_else(unreadable)?;
+    let target = target_inputs::decrypt_unless_lost(call.node, stored).await;
+    let target = target.map_err(|_| SqsError::service_unavailable())?;
     Ok(AttributeTable::TARGET.attributes(&json!(target), &call.home()))
+}
+
+/// Rejects a change that would drop an input that cannot be decrypted: the target would get whole events instead.
+fn check_input_is_kept(id: &str, stored: &str, attributes: &Attributes) -> Result<(), SqsError> {
+    let is_encrypted =
+        StoredTarget::decode(stored).is_some_and(|stored| stored.encrypted_input.is_some());
+    let names = ["Input", "InputPath", "InputTemplate"];
+    if is_encrypted && !names.iter().any(|name| attributes.contains_key(*name)) {
+        let message = format!(
+            "The input of target {id} cannot be decrypted. Set it again, or remove the target."
+        );
+        return Err(SqsError::new(ErrorCode::InvalidParameterValue, message));
+    }
+    Ok(())
 }
 
 pub(super) async fn list(request: ListBuses, call: &Operator<'_>) -> Result<Buses, SqsError> {
@@ -127,7 +148,7 @@ pub(super) async fn put_rule(request: PutRule, call: &Operator<'_>) -> Result<()
         return Err(of_events(EventsError::no_rule(&request.name, &request.bus)));
     }
     let mut steps = Vec::from_iter(rule_step(&request, record.as_deref(), call)?);
-    steps.extend(target_steps(&request, record.as_deref(), call)?);
+    steps.extend(target_steps(&request, record.as_deref(), call).await?);
     for (action, input) in &mut steps {
         input["EventBusName"] = request.bus.as_str().into();
         Request::parse(*action, Input::Json(input.to_string().as_bytes()), None)
@@ -172,7 +193,7 @@ fn rule_step(
     Ok(Some((action, input)))
 }
 
-fn target_steps(
+async fn target_steps(
     request: &PutRule,
     record: Option<&RuleRecord>,
     call: &Operator<'_>,
@@ -189,10 +210,13 @@ fn target_steps(
     let (mut steps, mut targets) = (Vec::new(), Vec::new());
     for (id, changes) in &request.targets {
         let mut attributes = match stored(id) {
-            Some(stored) => target_attributes(call, stored)?,
+            Some(stored) => target_attributes(call, stored).await?,
             None => Attributes::from([(TARGET.to_owned(), id.clone())]),
         };
         attributes.extend(changes.clone());
+        if let Some(stored) = stored(id) {
+            check_input_is_kept(id, stored, &attributes)?;
+        }
         let mut target = call.members(AttributeTable::TARGET, &attributes)?;
         target["Id"] = id.as_str().into();
         targets.push(target);

@@ -34,7 +34,7 @@ pub(super) async fn describe(
     let mut statistics = statistics::of_bus(call.node, &record).await;
     for rule in rules_of(call, &record) {
         let counts = statistics.rules.remove(&rule.key.name).unwrap_or_default();
-        bus.rules.push(describe_rule(call, &rule, counts)?);
+        bus.rules.push(describe_rule(call, &rule, counts).await?);
         // The rules of a bus may have megabytes.
         tokio::task::yield_now().await;
     }
@@ -57,7 +57,7 @@ pub(super) async fn describe(
     Ok(bus)
 }
 
-fn describe_rule(
+async fn describe_rule(
     call: &Operator<'_>,
     rule: &RuleRecord,
     mut counts: RuleStatistics,
@@ -66,7 +66,7 @@ fn describe_rule(
     for (id, stored) in &rule.targets {
         targets.push(TargetDescription {
             id: id.clone(),
-            attributes: target_attributes(call, stored)?,
+            attributes: target_attributes(call, stored).await?,
             deliveries: counts
                 .targets
                 .remove(id)

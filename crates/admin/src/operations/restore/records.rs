@@ -4,10 +4,12 @@ use std::fmt::Display;
 
 use futures_util::future::try_join_all;
 use hikyaku_cluster::{AuditRule, ControlUnavailable, KeyError, Node};
+use hikyaku_events::stored_target::StoredTarget;
 use hikyaku_metadata::{
     AddCertificate, CreateToken, Feature, FinishRestore, FormatLevel, IamRoleRecord, IssuerRecord,
-    RecordChange, RecordKind, RestoreError, RestoreIdentity, RestoreQueue, RestoreRule,
-    RestoreSubscription, RestoreTenant, SetPlan, TenantId, TenantRecord, TokenError, Update,
+    MergeGrant, RecordChange, RecordKind, RestoreError, RestoreIdentity, RestoreQueue, RestoreRule,
+    RestoreSubscription, RestoreTenant, RuleRecord, SetPlan, TenantId, TenantRecord, TokenError,
+    Update,
 };
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
@@ -150,8 +152,11 @@ async fn restore_one(
             outcome(control.execute(RestoreSubscription { record }).await?)
         }
         RecordChange::Rule(Update::Put(rule)) => {
-            let record = Arc::unwrap_or_clone(rule);
-            outcome(control.execute(RestoreRule { record }).await?)
+            let mut record = Arc::unwrap_or_clone(rule);
+            match encrypt_inputs(node, &mut record).await {
+                Ok(()) => outcome(control.execute(RestoreRule { record }).await?),
+                failed => outcome(failed),
+            }
         }
         RecordChange::Issuer(Update::Put(issuer)) => {
             let issuer = IssuerRecord {
@@ -171,7 +176,12 @@ async fn restore_one(
             let record = Arc::unwrap_or_clone(record);
             outcome(control.execute(RestoreIdentity::Provenance(record)).await?)
         }
+        RecordChange::Grant(Update::Put(record)) => {
+            let (record, changes) = (Arc::unwrap_or_clone(record), Vec::new());
+            outcome(control.execute(MergeGrant { record, changes }).await?)
+        }
         RecordChange::Cluster(_)
+        | RecordChange::Grant(Update::Remove(_))
         | RecordChange::Issuer(Update::Remove(_))
         | RecordChange::IamRole(Update::Remove(_))
         | RecordChange::Provenance(Update::Remove(_))
@@ -188,12 +198,27 @@ async fn restore_one(
     })
 }
 
+/// Encrypts the inputs that a backup has in plaintext, as a restore does with messages.
+async fn encrypt_inputs(node: &Node, rule: &mut RuleRecord) -> Result<(), KeyError> {
+    for text in rule.targets.values_mut() {
+        if let Some(mut stored) = StoredTarget::decode(text)
+            && let Some(plaintext) = stored.plaintext_input()
+            && let Some(ciphertext) = node.seal_target_input(rule.tenant, &plaintext).await?
+        {
+            stored.set_encrypted_input(ciphertext);
+            *text = stored.encode();
+        }
+    }
+    Ok(())
+}
+
 /// The level below which a member could not decode the command that restores it.
 fn required_level(record: &RecordChange) -> FormatLevel {
     match record {
         RecordChange::Issuer(_) | RecordChange::IamRole(_) | RecordChange::Provenance(_) => {
             Feature::WebIdentity.level()
         }
+        RecordChange::Grant(_) => Feature::GrantRecords.level(),
         RecordChange::Rule(_) => Feature::Events.level(),
         RecordChange::Queue(Update::Put(queue)) => queue.role().level(),
         RecordChange::Plan(Update::Put(plan)) => plan.limits.required_level(),

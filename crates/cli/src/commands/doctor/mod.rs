@@ -7,6 +7,7 @@ mod configuration;
 mod endpoint;
 mod port;
 mod report;
+mod targets;
 mod zones;
 
 use super::{Unhealthy, block_on};
@@ -85,9 +86,13 @@ impl Doctor {
             let answer = port::check(&chosen, address, &mut report).await;
             survey = survey.or(answer);
         }
-        if let Some(survey) = survey {
+        if let Some((mut connection, survey)) = survey {
             cluster::check(&survey, &mut report);
             zones::check(&survey, &mut report);
+            // Its lists would wait for missing leaders.
+            if survey.current && survey.groups.iter().all(|group| group.leader.is_some()) {
+                targets::check(&mut connection, &mut report).await;
+            }
         }
         if let Some(url) = url {
             endpoint::check(&url, self.queue_url.as_deref(), &chosen, &mut report).await;

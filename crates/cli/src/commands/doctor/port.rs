@@ -17,8 +17,12 @@ pub const CHECK: &str = "operator's port";
 /// How long a port may take to accept a connection.
 const CONNECT_LIMIT: Duration = Duration::from_secs(5);
 
-/// Checks a port, and gives the status of the cluster if the node there tells it.
-pub async fn check(chosen: &Context, address: &str, report: &mut Report) -> Option<wire::Survey> {
+/// Checks a port, and gives the connection and the status of the cluster if the node there responds.
+pub async fn check(
+    chosen: &Context,
+    address: &str,
+    report: &mut Report,
+) -> Option<(Connection, wire::Survey)> {
     let parsed = AdminAddress::parse(address, chosen.ca_file.is_some());
     let authority = report.take("name", parsed)?.authority;
     is_open(&authority, "name", report).await?;
@@ -28,7 +32,7 @@ pub async fn check(chosen: &Context, address: &str, report: &mut Report) -> Opti
     let (survey, date) = report.take(CHECK, answer)?;
     report.good(CHECK, format!("{address} is reachable"));
     check_clock(date.as_deref(), report);
-    Some(survey)
+    Some((connection, survey))
 }
 
 /// Checks that a host has an address and that something listens there. `None` if not.

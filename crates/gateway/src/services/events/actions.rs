@@ -53,17 +53,11 @@ pub(super) async fn run(operation: Operation, call: &Call<'_>) -> Result<Vec<u8>
             };
             Ok(call.answer(&TagList::of(tags.unwrap_or(&Tags::new()))))
         }
-        Operation::ListTargetsByRule(page) => Ok(call.answer(&rules::targets(call, &page)?)),
+        Operation::ListTargetsByRule(page) => Ok(call.answer(&rules::targets(call, &page).await?)),
         Operation::PutEvents(entries) => Box::pin(put_events::run(entries, call)).await,
         Operation::PutRule(put) => Ok(call.answer(&rules::put(call, put).await?)),
         Operation::PutTargets(targets) => {
-            let targets = targets
-                .iter()
-                .map(|target| (target.id.clone(), target.encode()))
-                .collect();
-            rules::change(call, RuleChange::PutTargets(targets))
-                .await
-                .map(changed_targets)
+            rules::put_targets(call, targets).await.map(changed_targets)
         }
         Operation::RemoveTargets(ids) => rules::change(call, RuleChange::RemoveTargets(ids))
             .await

@@ -1,19 +1,22 @@
 //! The actions on rules and their targets.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hikyaku_aws::page::Page;
+use hikyaku_delivery::target_inputs;
 use hikyaku_events::arn::rule_arn;
 use hikyaku_events::error::EventsError;
 use hikyaku_events::request::PutRule;
 use hikyaku_events::response::{RuleDescription, RuleNames, Rules, Targets, WrittenRule};
 use hikyaku_events::rule::Rule;
+use hikyaku_events::stored_target::StoredTarget;
 use hikyaku_events::target::Target;
 use hikyaku_metadata::{RuleChange, RuleKey, RuleRecord};
 
 use super::buses;
 use super::call::Call;
-use super::errors::{of_change, unreadable};
+use super::errors::{of_call, of_change, unreadable};
 
 pub(super) async fn put(call: &Call<'_>, put: PutRule) -> Result<WrittenRule, EventsError> {
     let name = call
@@ -44,6 +47,26 @@ pub(super) async fn change(call: &Call<'_>, change: RuleChange) -> Result<(), Ev
     let key = call.resources().existing_rule()?.key.clone();
     let changed = call.node.change_rule(key, change).await;
     changed.map_err(|error| of_change(call, error))
+}
+
+pub(super) async fn put_targets(call: &Call<'_>, targets: Vec<Target>) -> Result<(), EventsError> {
+    let rule = call.resources().existing_rule()?;
+    let mut texts = BTreeMap::new();
+    for target in targets {
+        let (id, current) = (
+            target.id.clone(),
+            rule.targets.get(&target.id).map(String::as_str),
+        );
+        let text = Box::pin(target_inputs::encrypt(
+            call.node,
+            rule.tenant,
+            target,
+            current,
+        ))
+        .await;
+        texts.insert(id, text.map_err(|error| of_call(error.into()))?);
+    }
+    change(call, RuleChange::PutTargets(texts)).await
 }
 
 pub(super) fn describe(
@@ -90,8 +113,9 @@ pub(super) fn names_by_target(
         .flat_map(|rule| rule.targets.values())
         .map(String::len)
         .sum();
-    let is_wanted =
-        |stored: &String| Target::decode(stored).is_some_and(|target| target.arn == arn);
+    let is_wanted = |stored: &String| {
+        StoredTarget::decode(stored).is_some_and(|stored| stored.target.arn == arn)
+    };
     let matching = rules
         .iter()
         .filter(|rule| rule.targets.values().any(is_wanted));
@@ -103,10 +127,14 @@ pub(super) fn names_by_target(
     })
 }
 
-pub(super) fn targets(call: &Call<'_>, page: &Page) -> Result<Targets, EventsError> {
-    let stored = call.resources().existing_rule()?.targets.values();
-    let targets: Option<Vec<_>> = stored.map(|stored| Target::decode(stored)).collect();
-    let (targets, next_token) = page.select(targets.ok_or_else(unreadable)?, |target| &target.id);
+pub(super) async fn targets(call: &Call<'_>, page: &Page) -> Result<Targets, EventsError> {
+    let mut targets = Vec::new();
+    for text in call.resources().existing_rule()?.targets.values() {
+        let stored = StoredTarget::decode(text).ok_or_else(unreadable)?;
+        let target = Box::pin(target_inputs::decrypt_unless_lost(call.node, stored)).await;
+        targets.push(target.map_err(|error| of_call(error.into()))?);
+    }
+    let (targets, next_token) = page.select(targets, |target| &target.id);
     Ok(Targets {
         targets,
         next_token,
