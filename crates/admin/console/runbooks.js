@@ -128,6 +128,14 @@ const RUNBOOKS = [
     ],
   },
   {
+    signs: ["issuer_keys_unknown"],
+    manual: "web-identity.md#issuers-keys",
+    steps: [
+      "Find the key id in the log line `web identity token rejected`, and compare it with `hikyaku issuer show NAME`.",
+      "Correct the source of the keys with `hikyaku issuer update`. The condition ends with the first valid token.",
+    ],
+  },
+  {
     signs: ["time_uncertain"],
     manual: "formats.md#time",
     steps: [

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
 
+use aws_lc_rs::signature::{ParsedPublicKey, RsaPublicKeyComponents};
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jsonwebtoken::{Algorithm, AlgorithmFamily, DecodingKey};
-use serde::{Deserialize, Serialize};
+use serde::Serialize;
 use serde_json::Value;
+
+use crate::algorithm::{ALGORITHMS, Algorithm, Scheme};
 
 /// The most signing keys of an issuer, as in AWS.
 pub const MAX_KEYS: usize = 100;
@@ -38,34 +40,43 @@ pub enum KeySetError {
     Secret,
     /// All its keys were skipped.
     #[error(
-        "the key set has no supported signing key: RSA of 2048 to 8192 bits, P-256, P-384 or Ed25519"
+        "the key set has no supported signing key: RSA of 2048 to 8192 bits, P-256, P-384, P-521 or Ed25519"
     )]
     NoSigningKey,
+    /// A signing key of a supported type has invalid numbers.
+    #[error("the signing key {0:?} is corrupted, or is an RSA key of less than 2048 bits")]
+    Corrupted(String),
     /// It exceeds a limit.
     #[error("the key set exceeds {MAX_KEYS} signing keys or {MAX_KEY_SET_BYTES} bytes")]
     TooLarge,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-struct Key {
+/// A key for signatures, of a supported type.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+pub(crate) struct Key {
     #[serde(skip_serializing_if = "Option::is_none")]
     kid: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     alg: Option<String>,
+    kty: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    crv: Option<&'static str>,
+    /// `None` if the key is corrupted. It stays in the set, so that operators can be told.
     #[serde(flatten)]
-    material: Material,
+    material: Option<Material>,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(tag = "kty", rename_all = "UPPERCASE")]
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(untagged)]
 enum Material {
     Rsa { n: String, e: String },
-    Ec { crv: String, x: String, y: String },
-    Okp { crv: String, x: String },
+    Ec { x: String, y: String },
+    Okp { x: String },
 }
 
 impl KeySet {
-    /// Parses a key set. As the RFC requires, keys of an unsupported type or for another use are skipped.
+    /// Parses a key set. As the RFC requires, keys of an unsupported type or for another use are skipped. A corrupted key
+    /// is an error only if there is no other: see [`Self::check_intact`].
     pub fn parse(json: &[u8]) -> Result<Self, KeySetError> {
         let document: Value =
             serde_json::from_slice(json).map_err(|error| KeySetError::Json(error.to_string()))?;
@@ -79,7 +90,8 @@ impl KeySet {
         let set = Self {
             keys: keys.iter().filter_map(Key::parse).collect(),
         };
-        if set.keys.is_empty() {
+        if set.key_ids().next().is_none() {
+            set.check_intact()?;
             return Err(KeySetError::NoSigningKey);
         }
         if set.keys.len() > MAX_KEYS || set.to_json().len() > MAX_KEY_SET_BYTES {
@@ -88,16 +100,23 @@ impl KeySet {
         Ok(set)
     }
 
+    /// Fails for the first corrupted key.
+    pub fn check_intact(&self) -> Result<(), KeySetError> {
+        match self.keys.iter().find(|key| key.material.is_none()) {
+            Some(key) => Err(KeySetError::Corrupted(key.kid.clone().unwrap_or_default())),
+            None => Ok(()),
+        }
+    }
+
     /// The normalised document: the same keys always give the same text.
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).expect("a key set consists of strings")
     }
 
-    /// The ids of the keys, sorted; empty for a key without one.
+    /// The ids of the intact keys, sorted; empty for a key without one.
     pub fn key_ids(&self) -> impl Iterator<Item = &str> {
-        self.keys
-            .iter()
-            .map(|key| key.kid.as_deref().unwrap_or_default())
+        let intact = self.keys.iter().filter(|key| key.material.is_some());
+        intact.map(|key| key.kid.as_deref().unwrap_or_default())
     }
 
     /// The keys that may have signed a token with this header.
@@ -105,56 +124,98 @@ impl KeySet {
         &self,
         id: Option<&str>,
         algorithm: Algorithm,
-    ) -> impl Iterator<Item = DecodingKey> {
+    ) -> impl Iterator<Item = &Key> {
         self.keys
             .iter()
             .rev() // Keys without an id come last.
             .filter(move |key| id.is_none() || key.kid.is_none() || key.kid.as_deref() == id)
-            .filter(move |key| key.algorithms().any(|own| own == algorithm))
-            .filter_map(|key| match &key.material {
-                Material::Rsa { n, e } => DecodingKey::from_rsa_components(n, e).ok(),
-                Material::Ec { x, y, .. } => DecodingKey::from_ec_components(x, y).ok(),
-                Material::Okp { x, .. } => DecodingKey::from_ed_components(x).ok(),
-            })
+            .filter(move |key| key.material.is_some() && (key.kty, key.crv) == algorithm.key_type())
+            .filter(move |key| key.alg.as_ref().is_none_or(|name| name == algorithm.name))
     }
 }
 
 impl Key {
     fn parse(json: &Value) -> Option<Self> {
-        let mut key = Self::deserialize(json).ok()?;
-        match &mut key.material {
-            Material::Rsa { n, e } => {
-                *n = integer(n, MODULUS_BYTES)?;
-                *e = integer(e, 1..=4)?;
-            }
-            Material::Ec { crv, x, y } => {
-                let bytes = if crv == "P-384" { 48 } else { 32 };
-                (*x, *y) = (coordinate(x, bytes)?, coordinate(y, bytes)?);
-            }
-            Material::Okp { x, .. } => *x = coordinate(x, 32)?,
-        }
+        let optional_text = |name: &str| match &json[name] {
+            Value::Null => Some(None),
+            value => value.as_str().map(|text| Some(text.to_owned())),
+        };
+        let (kid, alg) = (optional_text("kid")?, optional_text("alg")?);
+        let algorithm = ALGORITHMS.into_iter().find(|algorithm| {
+            let (kty, crv) = algorithm.key_type();
+            json["kty"] == kty
+                && crv.is_none_or(|crv| json["crv"] == crv)
+                && alg.as_ref().is_none_or(|name| name == algorithm.name)
+        })?;
         let verifies = json["use"].as_str().is_none_or(|usage| usage == "sig")
             && json["key_ops"]
                 .as_array()
-                .is_none_or(|operations| operations.contains(&"verify".into()))
-            && key.algorithms().next().is_some();
-        verifies.then_some(key)
+                .is_none_or(|operations| operations.contains(&"verify".into()));
+        let (kty, crv) = algorithm.key_type();
+        verifies.then(|| Self {
+            kid,
+            alg,
+            kty,
+            crv,
+            material: Material::parse(json, algorithm),
+        })
     }
 
-    /// The algorithms of its type, or only the one that it names.
-    fn algorithms(&self) -> impl Iterator<Item = Algorithm> {
-        let of_type: &[Algorithm] = match &self.material {
-            Material::Rsa { .. } => AlgorithmFamily::Rsa.algorithms(),
-            Material::Ec { crv, .. } if crv == "P-256" => &[Algorithm::ES256],
-            Material::Ec { crv, .. } if crv == "P-384" => &[Algorithm::ES384],
-            Material::Okp { crv, .. } if crv == "Ed25519" => &[Algorithm::EdDSA],
-            Material::Ec { .. } | Material::Okp { .. } => &[],
+    /// Whether it has made this signature.
+    pub fn verifies(&self, algorithm: Algorithm, message: &[u8], signature: &[u8]) -> bool {
+        match (&self.material, algorithm.scheme) {
+            (Some(Material::Rsa { n, e }), Scheme::Rsa(parameters)) => {
+                let key = significant_bytes(n).zip(significant_bytes(e));
+                key.is_some_and(|(n, e)| {
+                    RsaPublicKeyComponents { n, e }
+                        .verify(parameters, message, signature)
+                        .is_ok()
+                })
+            }
+            (Some(material), _) => material
+                .point(algorithm)
+                .is_some_and(|key| key.verify_sig(message, signature).is_ok()),
+            (None, _) => false,
+        }
+    }
+}
+
+impl Material {
+    fn parse(json: &Value, algorithm: Algorithm) -> Option<Self> {
+        let Scheme::Curve {
+            coordinate_bytes, ..
+        } = algorithm.scheme
+        else {
+            return Some(Self::Rsa {
+                n: integer(json["n"].as_str()?, MODULUS_BYTES)?,
+                e: integer(json["e"].as_str()?, 1..=4)?,
+            });
         };
-        let named = self.alg.as_ref().map(|name| name.parse::<Algorithm>().ok());
-        of_type
-            .iter()
-            .copied()
-            .filter(move |algorithm| named.is_none_or(|named| named == Some(*algorithm)))
+        let read = |name: &str| coordinate(json[name].as_str()?, coordinate_bytes);
+        let material = match algorithm.key_type() {
+            ("EC", _) => Self::Ec {
+                x: read("x")?,
+                y: read("y")?,
+            },
+            _ => Self::Okp { x: read("x")? },
+        };
+        material.point(algorithm).map(|_| material)
+    }
+
+    /// `None` unless it is a point on the algorithm's curve.
+    fn point(&self, algorithm: Algorithm) -> Option<ParsedPublicKey> {
+        /// Begins an uncompressed point (SEC 1).
+        const UNCOMPRESSED: u8 = 4;
+        let decode = |text: &String| URL_SAFE_NO_PAD.decode(text).ok();
+        let bytes = match self {
+            Self::Ec { x, y } => [vec![UNCOMPRESSED], decode(x)?, decode(y)?].concat(),
+            Self::Okp { x } => decode(x)?,
+            Self::Rsa { .. } => return None,
+        };
+        match algorithm.scheme {
+            Scheme::Curve { verifier, .. } => ParsedPublicKey::new(verifier, bytes).ok(),
+            Scheme::Rsa(_) => None,
+        }
     }
 }
 
@@ -209,7 +270,6 @@ mod tests {
     #[test]
     fn unusable_sets_are_rejected() {
         for key in [
-            rsa("short", &[255; 128]),
             with("use", json!("enc")),
             with("key_ops", json!(["encrypt"])),
             with("alg", json!("HS256")),
@@ -224,15 +284,41 @@ mod tests {
     }
 
     #[test]
+    fn a_corrupted_key_is_named_and_does_not_affect_the_others() {
+        let beside_the_curve =
+            json!({ "kty": "EC", "kid": "a", "crv": "P-256", "x": "AQAB", "y": "AQAB" });
+        for key in [
+            rsa("a", &[255; 128]),
+            with("n", json!("%")),
+            with("e", json!(null)),
+            beside_the_curve,
+        ] {
+            let named = KeySetError::Corrupted("a".to_owned());
+            assert_eq!(parse(std::slice::from_ref(&key)), Err(named.clone()));
+            let set = parse(&[key, rsa("b", &[255; 256])]).unwrap();
+            assert_eq!(set.check_intact(), Err(named));
+            assert!(set.key_ids().eq(["b"]));
+            assert_eq!(KeySet::parse(set.to_json().as_bytes()), Ok(set));
+        }
+    }
+
+    #[test]
+    fn the_stored_text_is_pinned() {
+        let stored = r#"{"keys":[{"kid":"a","alg":"EdDSA","kty":"OKP","crv":"Ed25519","x":"11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}]}"#;
+        assert_eq!(KeySet::parse(stored.as_bytes()).unwrap().to_json(), stored);
+    }
+
+    #[test]
     fn a_key_serves_only_its_id_and_algorithm() {
         let set = parse(&[with("alg", json!("RS256"))]).unwrap();
         for (id, algorithm, count) in [
-            (Some("a"), Algorithm::RS256, 1),
-            (None, Algorithm::RS256, 1),
-            (Some("b"), Algorithm::RS256, 0),
-            (Some("a"), Algorithm::PS256, 0),
-            (Some("a"), Algorithm::HS256, 0),
+            (Some("a"), "RS256", 1),
+            (None, "RS256", 1),
+            (Some("b"), "RS256", 0),
+            (Some("a"), "PS256", 0),
+            (Some("a"), "ES256", 0),
         ] {
+            let algorithm = Algorithm::from_name(algorithm).unwrap();
             assert_eq!(
                 set.candidates(id, algorithm).count(),
                 count,

@@ -3,6 +3,7 @@
 //!
 //! The crate is pure: no clock, randomness or I/O.
 
+mod algorithm;
 mod key_set;
 mod rejection;
 mod session;

@@ -1,14 +1,13 @@
 //! A signed JSON Web Token (RFC 7519).
 //!
-//! The library verifies the signature. The claims are checked here, because its checks read the system clock. Keys come
-//! only from the issuer's record: the header parameters `jwk`, `jku` and `x5u` are ignored.
+//! Keys come only from the issuer's record: the header parameters `jwk`, `jku` and `x5u` are ignored.
 
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
-use jsonwebtoken::{Algorithm, AlgorithmFamily, crypto};
 use serde::Deserialize;
 use serde::de::{DeserializeOwned, IgnoredAny};
 
+use crate::algorithm::Algorithm;
 use crate::key_set::KeySet;
 use crate::rejection::Rejection;
 
@@ -72,10 +71,8 @@ impl<'a> Token<'a> {
         if header.crit.is_some() {
             return Err(malformed("its header has critical extensions"));
         }
-        let algorithm = match header.alg.parse::<Algorithm>() {
-            Ok(algorithm) if algorithm.family() != AlgorithmFamily::Hmac => algorithm,
-            Ok(_) | Err(_) => return Err(Rejection::Algorithm(header.alg)),
-        };
+        let algorithm =
+            Algorithm::from_name(&header.alg).ok_or(Rejection::Algorithm(header.alg))?;
         let claims: Claims = decode(claims).ok_or(malformed(
             "its claims are invalid, or lack iss, sub, aud or exp",
         ))?;
@@ -157,10 +154,8 @@ impl<'a> Token<'a> {
         let mut candidates = keys
             .candidates(self.key_id(), self.algorithm)
             .take(CANDIDATES_MAX);
-        let signed = self.signed.as_bytes();
-        if candidates.any(|key| {
-            crypto::verify(self.signature, signed, &key, self.algorithm).unwrap_or(false)
-        }) {
+        let signature = URL_SAFE_NO_PAD.decode(self.signature).unwrap_or_default();
+        if candidates.any(|key| key.verifies(self.algorithm, self.signed.as_bytes(), &signature)) {
             Ok(())
         } else if !id.is_empty() && keys.key_ids().any(|known| known == id) {
             Err(Rejection::Signature)
@@ -185,6 +180,54 @@ fn to_ms(seconds: f64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_signature_on_each_curve_is_verified() {
+        use aws_lc_rs::signature::{self, EcdsaKeyPair, KeyPair};
+        let encode = |bytes: &[u8]| URL_SAFE_NO_PAD.encode(bytes);
+        for (name, curve, signer) in [
+            (
+                "ES256",
+                "P-256",
+                &signature::ECDSA_P256_SHA256_FIXED_SIGNING,
+            ),
+            (
+                "ES384",
+                "P-384",
+                &signature::ECDSA_P384_SHA384_FIXED_SIGNING,
+            ),
+            (
+                "ES512",
+                "P-521",
+                &signature::ECDSA_P521_SHA512_FIXED_SIGNING,
+            ),
+        ] {
+            let pair = EcdsaKeyPair::generate(signer).unwrap();
+            let point = &pair.public_key().as_ref()[1..];
+            let (x, y) = point.split_at(point.len() / 2);
+            let key = serde_json::json!({ "kty": "EC", "kid": "k", "crv": curve, "x": encode(x), "y": encode(y) });
+            let keys = KeySet::parse(format!(r#"{{"keys":[{key}]}}"#).as_bytes()).unwrap();
+            let header = encode(format!(r#"{{"alg":"{name}","kid":"k"}}"#).as_bytes());
+            let [signed, forged] = ["me", "you"].map(|subject| {
+                let claims = format!(r#"{{"iss":"i","sub":"{subject}","aud":"a","exp":9}}"#);
+                format!("{header}.{}", encode(claims.as_bytes()))
+            });
+            let signature = pair
+                .sign(&aws_lc_rs::rand::SystemRandom::new(), signed.as_bytes())
+                .unwrap();
+            let verify = |signed: &str| {
+                let token = format!("{signed}.{}", encode(signature.as_ref()));
+                Token::parse(&token)?
+                    .verify(&keys, &["a".to_owned()], 0)
+                    .map(drop)
+            };
+            assert_eq!(
+                (verify(&signed), verify(&forged)),
+                (Ok(()), Err(Rejection::Signature)),
+                "{name}"
+            );
+        }
+    }
 
     #[test]
     fn a_part_is_an_object_with_distinct_members() {

@@ -43,6 +43,7 @@ pub fn is_symptom(condition: &wire::Condition, node_down: bool, quorum_lost: boo
         | Kind::PolicyMistake
         | Kind::CertificateMismatch
         | Kind::IssuerUnreachable
+        | Kind::IssuerKeysUnknown
         | Kind::TimeUncertain
         | Kind::EncryptionPending
         | Kind::KeyMissing

@@ -1,5 +1,7 @@
 //! Fetches of issuers' keys, from any node or router.
 
+use std::sync::Arc;
+
 use hikyaku_metadata::IssuerRecord;
 
 use crate::issuers::requests::{IssuerStatus, IssuerUnavailable};
@@ -13,6 +15,11 @@ impl Node {
         issuer: &IssuerRecord,
     ) -> Result<(), IssuerUnavailable> {
         self.issuers().refresh(issuer).await
+    }
+
+    /// Records whether the issuer has the key of a token, for the condition `issuer_keys_unknown`.
+    pub fn record_token_key(&self, issuer: &Arc<IssuerRecord>, is_known: bool) {
+        self.issuers().unknown_keys.record(issuer, is_known);
     }
 
     /// The result of the last fetch. Waits up to 3 s for the first one. `None` for static keys, or without a metadata leader.

@@ -37,11 +37,13 @@ pub enum ConditionKind {
     TimeUncertain,
     /// A new cluster creates no queues, because it cannot enable encryption yet.
     EncryptionPending,
+    /// All recent tokens of an issuer have keys that it does not publish.
+    IssuerKeysUnknown,
 }
 
 impl ConditionKind {
     /// Every kind.
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::StaleVolume,
         Self::DivergedReplica,
         Self::CatalogueStale,
@@ -59,6 +61,7 @@ impl ConditionKind {
         Self::IssuerUnreachable,
         Self::TimeUncertain,
         Self::EncryptionPending,
+        Self::IssuerKeysUnknown,
     ];
 
     /// The stable name in logs, metrics, JSON and messages between nodes.
@@ -81,6 +84,7 @@ impl ConditionKind {
             Self::IssuerUnreachable => "issuer_unreachable",
             Self::TimeUncertain => "time_uncertain",
             Self::EncryptionPending => "encryption_pending",
+            Self::IssuerKeysUnknown => "issuer_keys_unknown",
         }
     }
 
@@ -127,6 +131,9 @@ impl ConditionKind {
             Self::IssuerUnreachable => {
                 "see the error in `hikyaku issuer show`; until it is fixed, tokens signed with new keys are rejected"
             }
+            Self::IssuerKeysUnknown => {
+                "compare the key id in the log with `hikyaku issuer show`, and correct the source of the issuer's keys"
+            }
             Self::TimeUncertain => {
                 "correct the clocks and start all nodes; if the jump was right, run `hikyaku cluster accept-time`"
             }
@@ -156,6 +163,7 @@ impl ConditionKind {
             | Self::PolicyMistake
             | Self::CertificateMismatch
             | Self::IssuerUnreachable
+            | Self::IssuerKeysUnknown
             | Self::TimeUncertain
             | Self::EncryptionPending
             | Self::KeyMissing

@@ -22,7 +22,7 @@ use crate::metadata::cluster_view::ClusterView;
 const FETCH_INTERVAL: Duration = Duration::from_secs(300);
 
 /// The shortest time between two fetches for unknown key ids, which anyone can cause. Other fetches do not count.
-const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
+pub(super) const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 
 const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), REFRESH_INTERVAL);
 

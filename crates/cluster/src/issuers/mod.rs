@@ -5,3 +5,4 @@
 
 pub mod fetcher;
 pub mod requests;
+mod unknown_keys;

@@ -15,6 +15,7 @@ use hikyaku_proto::node as wire;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::fetcher::{FETCH_TIMEOUT, Fetcher, is_fetched, settings_version};
+use super::unknown_keys::UnknownKeys;
 
 /// The longest wait of a caller: enough for a fetch across continents or for an election.
 const WAIT_MAX: Duration = Duration::from_secs(3);
@@ -58,6 +59,7 @@ impl Refresh {
 /// This process's access to the keys of issuers.
 pub struct Issuers {
     pub fetcher: Arc<Fetcher>,
+    pub unknown_keys: Arc<UnknownKeys>,
     /// By [`settings_version`].
     refreshes: Mutex<BTreeMap<(u128, u64), Refresh>>,
 }
@@ -65,6 +67,7 @@ pub struct Issuers {
 impl Issuers {
     pub fn new(fetcher: Fetcher) -> Self {
         Self {
+            unknown_keys: Arc::new(UnknownKeys::new(Arc::clone(&fetcher.view))),
             fetcher: Arc::new(fetcher),
             refreshes: Mutex::default(),
         }

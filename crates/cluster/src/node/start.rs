@@ -209,6 +209,10 @@ impl Node {
         if fetcher.set_client(client) {
             let mut tasks = self.tasks.lock().expect("no panic under this lock");
             tasks.spawn(until(self.stop.subscribe(), fetcher.run()));
+            let unknown_keys = Arc::clone(&self.issuers.unknown_keys);
+            tasks.spawn(until(self.stop.subscribe(), async move {
+                unknown_keys.expire().await
+            }));
         }
     }
 

@@ -222,3 +222,34 @@ async fn a_refresh_moves_to_the_successor_of_an_unreachable_leader() {
     let (keys, url) = tokio::join!(refresh(&router), router.kubernetes_issuer_url());
     assert_eq!((keys, url.as_deref()), (Ok(Some(1)), Ok(URL)));
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_issuer_is_reported_while_all_its_tokens_have_unknown_keys() {
+    let (_nodes, router, _server) = start().await;
+    let issuer = router.catalogue().issuer(MAIN).expect("exists");
+    let is_reported = || {
+        router
+            .conditions()
+            .is_raised(ConditionKind::IssuerKeysUnknown)
+    };
+    let reject_for = async |seconds| {
+        for _ in 0..seconds {
+            router.record_token_key(&issuer, false);
+            sleep(Duration::from_secs(1)).await;
+        }
+    };
+    reject_for(20).await;
+    assert!(
+        !is_reported(),
+        "a rotated key may not have been fetched yet"
+    );
+    reject_for(20).await;
+    assert!(is_reported());
+    router.record_token_key(&issuer, true);
+    assert!(!is_reported());
+    reject_for(40).await;
+    sleep(Duration::from_secs(590)).await;
+    assert!(is_reported());
+    sleep(Duration::from_secs(20)).await;
+    assert!(!is_reported());
+}

@@ -86,6 +86,8 @@ pub(super) fn key_source(
             let jwks = jwks.or_else(|| current?.jwks.as_ref());
             let text = json!(jwks.ok_or_else(|| missing("jwks"))?).to_string();
             let keys = KeySet::parse(text.as_bytes()).map_err(|error| invalid("jwks", error))?;
+            keys.check_intact()
+                .map_err(|error| invalid("jwks", error))?;
             let keys = keys.to_json().into();
             KeySource::Static { keys }
         }

@@ -162,7 +162,8 @@ async fn begin_audit(call: &mut Call<'_>, settings: &IssuerSettings) -> Result<(
     audit.record("url", &settings.url);
     audit.record("audiences", json!(settings.audiences));
     audit.record("key_source", source.kind.name());
-    audit.record_some("jwks_url", source.url);
+    // A query may be a credential.
+    audit.record_some("jwks_url", source.url.and_then(|url| url.split('?').next()));
     let digest = |text: &str| STANDARD.encode(Sha256::digest(text));
     audit.record_some("jwks_sha256", source.keys.map(digest));
     audit.record_some("ca_sha256", source.ca.map(digest));
@@ -193,7 +194,7 @@ pub(super) async fn with_status(node: &Node, record: &IssuerRecord) -> v1::Issue
     let mut issuer = to_json(same.as_deref().unwrap_or(record));
     if let Some(status) = status {
         issuer.fetched_at = status.fetched_at_ms.map(time::format);
-        issuer.fetch_error = status.error;
+        issuer.fetch_error = status.error.or(issuer.fetch_error);
     }
     issuer
 }
@@ -216,7 +217,10 @@ fn to_json(record: &IssuerRecord) -> v1::Issuer {
         managed_by: settings.managed_by.clone(),
         key_ids: key_ids.map(str::to_owned).collect(),
         fetched_at: None,
-        fetch_error: None,
+        fetch_error: keys
+            .as_ref()
+            .and_then(|keys| keys.check_intact().err())
+            .map(|error| format!("{error}; it is skipped")),
         created_at: time::format(record.created_at_ms),
     }
 }

@@ -2,9 +2,11 @@
 
 use std::ops::Range;
 
+use hikyaku_admin_api::Permission;
 use hikyaku_admin_api::v1::{self, Granularity, time};
 use hikyaku_cluster::{HOUR_MS, JournalError, Node, UsageError, UsageKey, UsageQuery, UsageRow};
-use hikyaku_metadata::{PlanHistory, TenantId};
+use hikyaku_metadata::{PlanHistory, QueueRole, TenantId};
+use hikyaku_sns::redaction::{MASK, redacted_subscription};
 use tonic::Status;
 
 use crate::operations::request::{
@@ -49,7 +51,10 @@ pub(crate) async fn list(
     // For the current labels and plans.
     node.read_barrier().await.map_err(unavailable)?;
     check_tenant(node, &query).await?;
-    let rows = node.usage(query).await.map_err(failed)?;
+    let mut rows = node.usage(query).await.map_err(failed)?;
+    if !call.caller.role.grants(Permission::ManageQueues) {
+        rows.iter_mut().for_each(|row| redact(&mut row.key));
+    }
     let rows = page(rows, size, |row| {
         let (end, last) = (hours.end, (row.hours.start, row.key.clone()));
         Cursor { end, last }.text()
@@ -59,6 +64,13 @@ pub(crate) async fn list(
         items: records.map(|row| to_json(node, row, by_queue)).collect(),
         next_cursor: rows.next_cursor,
     })
+}
+
+/// Shortens the id of a webhook, which would let the caller unsubscribe it.
+fn redact(key: &mut UsageKey) {
+    if key.queue.starts_with(&QueueRole::Buffer.record_name("")) {
+        key.queue = redacted_subscription(&key.queue);
+    }
 }
 
 /// Replaces a month with its range.
@@ -123,7 +135,8 @@ impl Cursor {
         let end = parts.next()?.parse::<u32>().ok()?.into();
         let start = parts.next()?.parse().ok()?;
         let tenant = TenantId::parse(parts.next()?).ok()?;
-        let queue = parts.next()?.to_owned();
+        // A shortened id continues after all ids that begin with it.
+        let queue = parts.next()?.replace(MASK, "~");
         let last = (start, UsageKey { tenant, queue });
         Some(Self { end, last })
     }
@@ -246,6 +259,34 @@ mod tests {
         ] {
             assert_eq!(range(from, to, cursor), Err(field.to_owned()));
         }
+    }
+
+    #[test]
+    fn a_list_continues_after_a_webhook_without_showing_its_id() {
+        let key = |queue: String| UsageKey {
+            tenant: TenantId::DEFAULT,
+            queue,
+        };
+        let webhook = |id: u128| {
+            key(QueueRole::Buffer.record_name(hikyaku_queue::SubscriptionId(id.to_be_bytes())))
+        };
+        let (last, next) = (webhook(u128::MAX >> 48), webhook(1 << 80));
+        let mut shown = last.clone();
+        redact(&mut shown);
+        assert_eq!(shown.queue, "webhook:00000000-0000-****");
+        let cursor = Cursor::parse(
+            &Cursor {
+                end: 2,
+                last: (1, shown),
+            }
+            .text(),
+        )
+        .unwrap();
+        assert!(last < cursor.last.1 && cursor.last.1 < next);
+
+        let mut queue = key("a-b-c-d-e".to_owned());
+        redact(&mut queue);
+        assert_eq!(queue.queue, "a-b-c-d-e");
     }
 
     #[test]

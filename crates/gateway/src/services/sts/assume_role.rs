@@ -3,15 +3,16 @@
 use hikyaku_aws::error::{AwsError, CommonCode};
 use hikyaku_aws::policy::Principal;
 use hikyaku_aws::protocol::{Protocol, ServiceError};
-use hikyaku_cluster::{AUDIT_OK, AuditActor, AuditRecord, AuditTrail};
+use hikyaku_cluster::{AUDIT_OK, AuditActor, AuditRecord, AuditTrail, RequestClass};
 use hikyaku_identity::{Rejection, SESSION_KEY_PREFIX, Session, Token, principal_id};
 use hikyaku_metadata::{IamRoleKey, SealingKeys, TenantId};
 use hikyaku_sns::envelope::timestamp;
 
 use super::api::{Action, AssumedRoleUser, Credentials, Exchange, Exchanged, StsError};
-use super::decision::{Denial, decide};
+use super::decision::{Denial, Grant, decide};
 use crate::audit::WEB_IDENTITY;
 use crate::context::RequestContext;
+use crate::limits::tenant_limits::admit_request;
 
 /// The duration of a session, unless the request or a lower maximum of the role sets it.
 const DEFAULT_DURATION_S: u32 = 3600;
@@ -37,7 +38,7 @@ pub(super) async fn run(call: &Call<'_>, request: &Exchange<'_>) -> Result<Vec<u
     let role = IamRoleKey::new(tenant, &request.role.name);
     let token =
         Token::parse(request.token).map_err(|rejection| report(call, request, rejection.into()))?;
-    issue(call, request, &token, &role, sealing)
+    let (grant, duration_s) = authorise(call, request, &token, &role)
         .await
         .map_err(|denial| {
             if denial.is_authentic {
@@ -53,23 +54,39 @@ pub(super) async fn run(call: &Call<'_>, request: &Exchange<'_>) -> Result<Vec<u
                 AuditTrail::new(call.node, record).finish_now(call.node, denial.error.shape().name);
             }
             report(call, request, denial)
-        })
+        })?;
+    // Only now, so that strangers cannot use up a tenant's rate.
+    call.limiter
+        .map_or(Ok(()), |limiter| limiter.admit_request(tenant))?;
+    admit_request(call.node, tenant, RequestClass::Other, 0)?;
+    Ok(issue(call, request, &token, &grant, duration_s, sealing))
 }
 
-async fn issue(
+/// Also returns the duration of the session.
+async fn authorise<'t>(
     call: &Call<'_>,
     request: &Exchange<'_>,
-    token: &Token<'_>,
+    token: &'t Token<'_>,
     role: &IamRoleKey,
-    sealing: &SealingKeys,
-) -> Result<Vec<u8>, Denial> {
-    let node = call.node;
-    let grant = decide(node, token, role).await?;
+) -> Result<(Grant<'t>, u32), Denial> {
+    let grant = decide(call.node, token, role).await?;
     let max_s = grant.role.settings.max_session_seconds;
     let duration_s = request.duration_s.unwrap_or(DEFAULT_DURATION_S.min(max_s));
     if duration_s > max_s {
         return Err(Rejection::Duration(max_s).into());
     }
+    Ok((grant, duration_s))
+}
+
+fn issue(
+    call: &Call<'_>,
+    request: &Exchange<'_>,
+    token: &Token<'_>,
+    grant: &Grant<'_>,
+    duration_s: u32,
+    sealing: &SealingKeys,
+) -> Vec<u8> {
+    let (node, role) = (call.node, &grant.role.key);
     let (now_ms, entropy) = (node.clock().wall_ms(), node.entropy());
     let key_id = format!("{SESSION_KEY_PREFIX}{:016X}", entropy.draw_nonzero_u64());
     let session = Session {
@@ -113,7 +130,7 @@ async fn issue(
         provider: token.issuer(),
         audience: grant.audience,
     };
-    Ok(Protocol::Query.answer(call.action, &response))
+    Protocol::Query.answer(call.action, &response)
 }
 
 /// A server that accepts any credentials accepts any token, so that an application runs with its production settings.

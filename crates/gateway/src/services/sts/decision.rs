@@ -58,6 +58,20 @@ pub(super) async fn decide<'t>(
     } else {
         Ok(())
     };
+    match &verified {
+        Ok(_) => node.record_token_key(&issuer, true),
+        // Anyone can forge a token, so only one that would otherwise get its role counts.
+        Err(Denial {
+            rejection: Rejection::UnknownKey(_),
+            ..
+        }) if find_role(node, role).is_ok_and(|(role, trusted)| {
+            trusted.id == issuer.id && check_subject(token.subject(), &role).is_ok()
+        }) =>
+        {
+            node.record_token_key(&issuer, false);
+        }
+        Err(_) => {}
+    }
     let granted = async {
         let (role, trusted) = find_role(node, role)?;
         let audience = if Arc::ptr_eq(&trusted, &issuer) {

@@ -1,32 +1,36 @@
 //! The HTTP client that fetches discovery documents and keys from OpenID Connect issuers.
 //!
-//! It follows no redirect and uses no proxy. The service account's token goes only to the API server that the environment
-//! names. Content types are ignored, since issuers disagree on them.
+//! It follows no redirect. The service account's token goes only to the API server that the environment names, and never
+//! through a proxy. Content types are ignored, since issuers disagree on them. A URL's query may be a credential, so no
+//! error has one.
 
 #[cfg(test)]
 mod tests;
 
 use std::env;
 use std::error::Error;
+use std::io::Read;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::Duration;
 
+use flate2::read::GzDecoder;
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::IssuerClient;
-use hikyaku_identity::{KeySet, KeySetError};
+use hikyaku_identity::{KeySet, KeySetError, Token};
 use hikyaku_metadata::{IssuerRecord, KeySource};
 use hikyaku_net::tls::{client_config, system_roots};
-use hikyaku_net::{HttpConnection, Stream, tcp};
+use hikyaku_net::{HttpConnection, HttpsProxy, ServerVerifier, Stream, tcp};
 use hikyaku_text::{read_text, read_text_from};
-use http::header::{ACCEPT, AUTHORIZATION, HOST, LOCATION, USER_AGENT};
+use http::header::{ACCEPT, AUTHORIZATION, CONTENT_ENCODING, HOST, LOCATION, USER_AGENT};
 use http::{Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
-use rustls::RootCertStore;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, ServerName};
 use serde_json::Value;
 use tokio::net::lookup_host;
+use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
 
@@ -37,6 +41,9 @@ const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 /// Room for a hundred keys with their certificate chains.
 const RESPONSE_BYTES_MAX: usize = 1 << 20;
 
+/// Shorter than the timeout of the whole fetch, so that the error can say what to set.
+const PUBLIC_KEYS_TIMEOUT: Duration = Duration::from_secs(6);
+
 type Cause = Box<dyn Error + Send + Sync>;
 
 /// Reaches issuers over the network.
@@ -44,11 +51,15 @@ pub(crate) struct HttpIssuers {
     /// The URL of the Kubernetes API; `None` outside a pod.
     api_server: Option<String>,
     service_account: PathBuf,
+    proxy: HttpsProxy,
+    /// The CAs for the public URL of the cluster's issuer; `None` for those of the system.
+    public_ca: Option<Arc<str>>,
 }
 
 /// The trust and the credentials for the requests of one fetch.
-struct Client {
+struct Client<'a> {
     tls: TlsConnector,
+    proxy: Option<&'a HttpsProxy>,
     token: Option<Zeroizing<String>>,
 }
 
@@ -68,41 +79,82 @@ impl HttpIssuers {
                 false => format!("https://{host}:{port}"),
             }),
             service_account: SERVICE_ACCOUNT.into(),
+            proxy: HttpsProxy::from_environment(),
+            public_ca: None,
         }
     }
 
     async fn fetch(&self, issuer: &str, source: &KeySource) -> Result<String, String> {
         match source {
             KeySource::Static { keys } => Ok(keys.to_string()),
-            KeySource::JwksUrl { url, ca } => Client::new(ca.clone()).await?.keys(url).await,
+            KeySource::JwksUrl { url, ca } => {
+                let client = Client::new(ca.clone(), Some(&self.proxy)).await?;
+                client.keys(url).await.map(normalised)
+            }
             KeySource::Discovery { ca } => {
-                let client = Client::new(ca.clone()).await?;
-                let discovery = client.discover(issuer).await?;
-                discovery.check_issuer(issuer)?;
-                let jwks_uri = discovery.jwks_uri;
-                if !issuer.starts_with("http://") && !jwks_uri.starts_with("https://") {
-                    return Err(format!(
-                        "the discovery document's jwks_uri must use https: {jwks_uri:?}"
-                    ));
-                }
-                client.keys(&jwks_uri).await
+                self.discover_keys(issuer, ca.clone()).await.map(normalised)
             }
-            KeySource::Kubernetes => {
-                let (client, server) = self.kubernetes().await?;
-                client.discover(server).await?.check_issuer(issuer)?;
-                // Pods often cannot reach the document's `jwks_uri`, and it must not get the token.
-                client.keys(&format!("{server}/openid/v1/jwks")).await
-            }
+            KeySource::Kubernetes => self.kubernetes_keys(issuer).await.map(normalised),
         }
     }
 
+    async fn discover_keys(
+        &self,
+        issuer: &str,
+        ca: Option<Arc<str>>,
+    ) -> Result<Option<KeySet>, String> {
+        let client = Client::new(ca, Some(&self.proxy)).await?;
+        let discovery = client.discover(issuer).await?;
+        discovery.check_issuer(issuer)?;
+        let jwks_uri = discovery.jwks_uri;
+        if !issuer.starts_with("http://") && !jwks_uri.starts_with("https://") {
+            let shown = without_query(&jwks_uri);
+            return Err(format!(
+                "the discovery document's jwks_uri must use https: {shown:?}"
+            ));
+        }
+        client.keys(&jwks_uri).await
+    }
+
+    /// The keys of the API server, or else those at the issuer's URL: on EKS only that has the key that signs pods'
+    /// tokens. This pod's own token shows which key that is.
+    async fn kubernetes_keys(&self, issuer: &str) -> Result<Option<KeySet>, String> {
+        let (client, server) = self.kubernetes().await?;
+        client.discover(server).await?.check_issuer(issuer)?;
+        // Pods often cannot reach the document's `jwks_uri`, and it must not get the token.
+        let keys = client.keys(&format!("{server}/openid/v1/jwks")).await?;
+        let own_token = client
+            .token
+            .as_ref()
+            .and_then(|token| Token::parse(token).ok());
+        let own_key = own_token.as_ref().and_then(Token::key_id);
+        if own_key.is_none_or(|own_key| {
+            keys.iter()
+                .flat_map(KeySet::key_ids)
+                .any(|id| id == own_key)
+        }) {
+            return Ok(keys);
+        }
+        let public = timeout(
+            PUBLIC_KEYS_TIMEOUT,
+            self.discover_keys(issuer, self.public_ca.clone()),
+        )
+        .await;
+        public.unwrap_or_else(|_| Err("timed out".to_owned())).map_err(|cause| {
+            format!(
+                "the API server lacks the key of pods' tokens, as on EKS: let the nodes reach the issuer's URL \
+                 (networkPolicy.issuers, or HTTPS_PROXY in extraEnv). {cause}"
+            )
+        })
+    }
+
     /// The client and URL of the API server. Reads the files each time, because the kubelet rotates them.
-    async fn kubernetes(&self) -> Result<(Client, &str), String> {
+    async fn kubernetes(&self) -> Result<(Client<'_>, &str), String> {
         let server = self.api_server.as_deref().ok_or(
             "the server does not run in Kubernetes: KUBERNETES_SERVICE_HOST or KUBERNETES_SERVICE_PORT is not set",
         )?;
         let ca = self.read_mounted("ca.crt").await?;
-        let mut client = Client::new(Some(ca.as_str().into())).await?;
+        let mut client = Client::new(Some(ca.as_str().into()), None).await?;
         client.token = Some(self.read_mounted("token").await?);
         Ok((client, server))
     }
@@ -136,8 +188,8 @@ impl IssuerClient for HttpIssuers {
 
 impl Discovery {
     fn check_issuer(&self, expected: &str) -> Result<(), String> {
-        let found = &self.issuer;
-        if found != expected {
+        if self.issuer != expected {
+            let (found, expected) = (without_query(&self.issuer), without_query(expected));
             return Err(format!(
                 "the discovery document names the issuer {found:?}, not {expected:?}; the URL must match exactly"
             ));
@@ -146,24 +198,25 @@ impl Discovery {
     }
 }
 
-impl Client {
+impl<'a> Client<'a> {
     /// Trusts the certificates in this PEM text, or else those of the system.
-    async fn new(ca: Option<Arc<str>>) -> Result<Self, String> {
-        let roots = blocking(move || {
+    async fn new(ca: Option<Arc<str>>, proxy: Option<&'a HttpsProxy>) -> Result<Self, String> {
+        let config = blocking(move || {
             let Some(pem) = ca else {
-                return Ok(system_roots());
+                return Ok(client_config(system_roots()));
             };
-            let mut roots = RootCertStore::empty();
-            roots.add_parsable_certificates(
-                CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok),
-            );
-            match roots.is_empty() {
-                true => Err("the CA file contains no valid certificate"),
-                false => Ok(roots),
+            let certificates = CertificateDer::pem_slice_iter(pem.as_bytes()).map_while(Result::ok);
+            match ServerVerifier::trusting(certificates.collect(), true) {
+                Some(verifier) => Ok(verifier.into_builder().with_no_client_auth()),
+                None => Err("the CA file contains no valid certificate"),
             }
         });
-        let tls = Arc::new(client_config(roots.await?)).into();
-        Ok(Self { tls, token: None })
+        let tls = Arc::new(config.await?).into();
+        Ok(Self {
+            tls,
+            proxy,
+            token: None,
+        })
     }
 
     async fn discover(&self, base: &str) -> Result<Discovery, String> {
@@ -171,7 +224,8 @@ impl Client {
             "{}/.well-known/openid-configuration",
             base.trim_end_matches('/')
         );
-        let document: Value = serde_json::from_str(&self.get(&url).await?)
+        let (text, url) = (self.get(&url).await?, without_query(&url));
+        let document: Value = serde_json::from_str(&text)
             .map_err(|error| format!("the response of {url} is not JSON: {error}"))?;
         let field = |name: &str| match document[name].as_str() {
             Some(value) => Ok(value.to_owned()),
@@ -183,10 +237,17 @@ impl Client {
         })
     }
 
-    async fn keys(&self, url: &str) -> Result<String, String> {
-        match KeySet::parse(self.get(url).await?.as_bytes()) {
-            Ok(keys) => Ok(keys.to_json()),
-            Err(KeySetError::NoSigningKey) => Ok(String::new()),
+    /// `None` if the set has no supported signing key.
+    async fn keys(&self, url: &str) -> Result<Option<KeySet>, String> {
+        let (text, url) = (self.get(url).await?, without_query(url));
+        match KeySet::parse(text.as_bytes()) {
+            Ok(keys) => {
+                if let Err(error) = keys.check_intact() {
+                    tracing::warn!(url, %error, "skipping a key of an issuer");
+                }
+                Ok(Some(keys))
+            }
+            Err(KeySetError::NoSigningKey) => Ok(None),
             Err(error) => Err(format!("cannot use the response of {url}: {error}")),
         }
     }
@@ -194,7 +255,7 @@ impl Client {
     async fn get(&self, url: &str) -> Result<Zeroizing<String>, String> {
         self.request(url)
             .await
-            .map_err(|cause| format!("GET {url}: {cause}"))
+            .map_err(|cause| format!("GET {}: {cause}", without_query(url)))
     }
 
     async fn request(&self, url: &str) -> Result<Zeroizing<String>, Cause> {
@@ -219,16 +280,23 @@ impl Client {
         match (head.status, head.headers.get(LOCATION)) {
             (StatusCode::OK, _) => {}
             (status, Some(target)) => {
+                let target = without_query(target.to_str().unwrap_or_default());
                 return Err(
                     format!("HTTP {status}; the redirect to {target:?} is not followed").into(),
                 );
             }
             (status, None) => return Err(format!("HTTP {status}").into()),
         }
+        // Object stores send a file in the encoding that it was uploaded with, whatever the request accepts.
+        let is_gzip = head
+            .headers
+            .get(CONTENT_ENCODING)
+            .is_some_and(|name| name.as_bytes().eq_ignore_ascii_case(b"gzip"));
         match connection
             .drive(Limited::new(body, RESPONSE_BYTES_MAX).collect())
             .await
         {
+            Ok(body) if is_gzip => Ok(read_text_from(&decompress(&body.to_bytes())?[..])?),
             Ok(body) => Ok(read_text_from(&body.to_bytes()[..])?),
             Err(error) if error.is::<LengthLimitError>() => {
                 Err(format!("the response exceeds {RESPONSE_BYTES_MAX} bytes").into())
@@ -250,14 +318,50 @@ impl Client {
             return Err("the URL has a user name or an invalid port".into());
         }
         let host = host.trim_matches(['[', ']']);
-        let addresses: Vec<SocketAddr> = lookup_host((host, port)).await?.collect();
-        let addresses = allowed_addresses(addresses, is_tls)?;
-        let stream = tcp::connect_any(addresses).await?;
+        let literal = host.parse::<IpAddr>().ok();
+        if let Some(address) = literal {
+            allowed_addresses(vec![(address, port).into()], is_tls)?;
+        }
+        let is_local =
+            !is_tls || host == "localhost" || literal.is_some_and(|address| address.is_loopback());
+        let tunnel = match self.proxy.filter(|_| !is_local) {
+            Some(proxy) => proxy.connect(uri).await?,
+            None => None,
+        };
+        let stream = match tunnel {
+            Some(stream) => stream,
+            None => {
+                let addresses = lookup_host((host, port)).await?.collect();
+                tcp::connect_any(allowed_addresses(addresses, is_tls)?).await?
+            }
+        };
         if !is_tls {
             return Ok(Box::new(stream));
         }
         let name = ServerName::try_from(host.to_owned())?;
         Ok(Box::new(self.tls.connect(name, stream).await?))
+    }
+}
+
+/// The text that is stored; empty without a signing key.
+fn normalised(keys: Option<KeySet>) -> String {
+    keys.as_ref().map(KeySet::to_json).unwrap_or_default()
+}
+
+fn without_query(url: &str) -> &str {
+    url.split_once('?').map_or(url, |(start, _)| start)
+}
+
+fn decompress(body: &[u8]) -> Result<Vec<u8>, Cause> {
+    let mut text = Vec::new();
+    let read = GzDecoder::new(body)
+        .take(RESPONSE_BYTES_MAX as u64 + 1)
+        .read_to_end(&mut text);
+    match read.map_err(|error| format!("the response is not valid gzip: {error}"))? {
+        length if length > RESPONSE_BYTES_MAX => {
+            Err(format!("the response exceeds {RESPONSE_BYTES_MAX} bytes").into())
+        }
+        _ => Ok(text),
     }
 }
 

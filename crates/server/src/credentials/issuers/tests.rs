@@ -1,15 +1,21 @@
 use std::fs;
+use std::io::Write;
 use std::sync::{Arc, Mutex};
 
+use base64::Engine;
+use base64::engine::general_purpose::URL_SAFE_NO_PAD;
+use flate2::Compression;
+use flate2::write::GzEncoder;
 use hikyaku_cluster::IssuerClient;
 use hikyaku_identity::KeySet;
 use hikyaku_metadata::KeySource;
+use hikyaku_net::HttpsProxy;
 use rustls::ServerConfig;
 use rustls::crypto::ring;
 use rustls::pki_types::PrivateKeyDer;
 use serde_json::json;
 use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
 use super::{HttpIssuers, RESPONSE_BYTES_MAX, allowed_addresses};
@@ -20,29 +26,38 @@ const KEYS: &str = r#"{"keys": [
     {"kid": "signs", "use": "sig", "kty": "OKP", "crv": "Ed25519", "x": "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo"}
 ]}"#;
 
+/// A name that only the test's proxy resolves.
+const PROXIED_HOST: &str = "issuer.invalid";
+
 /// An HTTPS server on loopback.
 struct Server {
     url: String,
     ca: Arc<str>,
     /// The responses for discovery and for all other paths.
-    responses: Mutex<[String; 2]>,
+    responses: Mutex<[Vec<u8>; 2]>,
     requests: Mutex<Vec<String>>,
 }
 
 impl Server {
     async fn start() -> Arc<Self> {
-        let certified = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-        let key = PrivateKeyDer::Pkcs8(certified.signing_key.serialize_der().into());
+        // Marked as a CA, as `openssl req -x509` does.
+        let mut params =
+            rcgen::CertificateParams::new(["127.0.0.1".to_owned(), PROXIED_HOST.to_owned()])
+                .unwrap();
+        params.is_ca = rcgen::IsCa::Ca(rcgen::BasicConstraints::Unconstrained);
+        let key = rcgen::KeyPair::generate().unwrap();
+        let certificate = params.self_signed(&key).unwrap();
+        let key = PrivateKeyDer::Pkcs8(key.serialize_der().into());
         let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()
-            .with_single_cert(vec![certified.cert.der().clone()], key);
+            .with_single_cert(vec![certificate.der().clone()], key);
         let acceptor = TlsAcceptor::from(Arc::new(config.unwrap()));
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let server = Arc::new(Self {
             url: format!("https://{}", listener.local_addr().unwrap()),
-            ca: certified.cert.pem().into(),
+            ca: certificate.pem().into(),
             responses: Mutex::default(),
             requests: Mutex::default(),
         });
@@ -60,13 +75,13 @@ impl Server {
             let response =
                 self.responses.lock().unwrap()[usize::from(!head.contains("well-known"))].clone();
             self.requests.lock().unwrap().push(head);
-            stream.write_all(response.as_bytes()).await.ok();
+            stream.write_all(&response).await.ok();
             stream.shutdown().await.ok();
         }
     }
 
-    fn respond_with(&self, discovery: String, keys: String) {
-        *self.responses.lock().unwrap() = [discovery, keys];
+    fn respond_with(&self, discovery: String, keys: impl Into<Vec<u8>>) {
+        *self.responses.lock().unwrap() = [discovery.into(), keys.into()];
         self.requests.lock().unwrap().clear();
     }
 
@@ -87,6 +102,8 @@ fn outside_kubernetes() -> HttpIssuers {
     HttpIssuers {
         api_server: None,
         service_account: Default::default(),
+        proxy: HttpsProxy::new("", ""),
+        public_ca: None,
     }
 }
 
@@ -136,7 +153,7 @@ async fn a_failure_names_its_cause() {
         (ok("[]"), "has no issuer"),
         (discovery(&format!("{url}/"), url), "must match exactly"),
         (
-            discovery(url, &url.replace("https", "http")),
+            discovery(url, &format!("{}?private", url.replace("https", "http"))),
             "must use https",
         ),
         (discovery(url, &url.replace("//", "//user@")), "user name"),
@@ -145,19 +162,31 @@ async fn a_failure_names_its_cause() {
         (String::new(), "GET https://"),
         (ok(""), "cannot use"),
         (ok("{}"), "cannot use"),
+        (
+            ok(&KEYS.replace("11qYAY", "%")),
+            r#"key "signs" is corrupted"#,
+        ),
+        (
+            ok(KEYS).replace("content-type", "content-encoding: gzip\r\nx"),
+            "not valid gzip",
+        ),
         (ok(&" ".repeat(RESPONSE_BYTES_MAX + 1)), "exceeds"),
         (
-            "HTTP/1.1 302 Found\r\nlocation: /login\r\n\r\n".to_owned(),
+            "HTTP/1.1 302 Found\r\nlocation: /login?private\r\n\r\n".to_owned(),
             r#"redirect to "/login""#,
         ),
         (ok(KEYS).replace("200 OK", "503 Busy"), "HTTP 503"),
     ];
     let bad_discovery = bad_discovery.map(|(document, cause)| (document, ok(KEYS), cause));
-    let bad_keys = bad_keys.map(|(keys, cause)| (discovery(url, url), keys, cause));
+    let bad_keys =
+        bad_keys.map(|(keys, cause)| (discovery(url, &format!("{url}/keys?private")), keys, cause));
     for (document, keys, cause) in bad_discovery.into_iter().chain(bad_keys) {
         server.respond_with(document, keys);
         let error = outside_kubernetes().fetch(url, &source).await.unwrap_err();
-        assert!(error.contains(cause), "{cause}: {error}");
+        assert!(
+            error.contains(cause) && !error.contains("private"),
+            "{cause}: {error}"
+        );
     }
     for (source, cause) in [
         (
@@ -185,6 +214,7 @@ async fn only_the_api_server_gets_the_current_service_account_token() {
     let issuers = HttpIssuers {
         api_server: Some(server.url.clone()),
         service_account: mount.path().to_owned(),
+        ..outside_kubernetes()
     };
     for token in ["first", "rotated"] {
         fs::write(mount.path().join("token"), format!("{token}\n")).unwrap();
@@ -209,6 +239,121 @@ async fn only_the_api_server_gets_the_current_service_account_token() {
     };
     issuers.fetch(&public.url, &source).await.unwrap();
     assert!(!public.request(0).contains("Bearer"));
+}
+
+#[tokio::test(crate = "seeded")]
+async fn keys_come_from_the_issuers_url_if_the_api_server_lacks_that_of_pods() {
+    let (server, public) = (Server::start().await, Server::start().await);
+    let mount = tempfile::tempdir().unwrap();
+    fs::write(mount.path().join("ca.crt"), &*server.ca).unwrap();
+    let parts = [
+        json!({"alg": "EdDSA", "kid": "signs"}),
+        json!({"iss": "i", "sub": "s", "aud": "a", "exp": 1}),
+    ];
+    let [header, claims] = parts.map(|part| URL_SAFE_NO_PAD.encode(part.to_string()));
+    fs::write(mount.path().join("token"), format!("{header}.{claims}.AA")).unwrap();
+    let issuers = HttpIssuers {
+        api_server: Some(server.url.clone()),
+        service_account: mount.path().to_owned(),
+        public_ca: Some(Arc::clone(&public.ca)),
+        ..outside_kubernetes()
+    };
+    let fetch = async || issuers.fetch(&public.url, &KeySource::Kubernetes).await;
+    let document = discovery(&public.url, &public.url);
+
+    server.respond_with(document.clone(), ok(KEYS));
+    assert!(fetch().await.unwrap().contains("signs"));
+    assert!(public.requests.lock().unwrap().is_empty());
+
+    server.respond_with(document.clone(), ok(&KEYS.replace("signs", "other")));
+    let error = fetch().await.unwrap_err();
+    assert!(
+        error.contains("EKS") && error.contains("networkPolicy.issuers"),
+        "{error}"
+    );
+    public.respond_with(document, ok(KEYS));
+    assert!(fetch().await.unwrap().contains("signs"));
+    assert!(!(public.request(0) + &public.request(1)).contains("Bearer"));
+}
+
+#[tokio::test(crate = "seeded")]
+async fn a_compressed_response_is_read_up_to_the_limit() {
+    let server = Server::start().await;
+    let source = KeySource::JwksUrl {
+        url: server.url.clone(),
+        ca: Some(Arc::clone(&server.ca)),
+    };
+    for (padding, expected) in [(0, "signs"), (RESPONSE_BYTES_MAX, "exceeds")] {
+        let head = b"HTTP/1.1 200 OK\r\ncontent-encoding: gzip\r\n\r\n".to_vec();
+        let mut response = GzEncoder::new(head, Compression::fast());
+        response
+            .write_all((" ".repeat(padding) + KEYS).as_bytes())
+            .unwrap();
+        server.respond_with(String::new(), response.finish().unwrap());
+        let (Ok(text) | Err(text)) = outside_kubernetes().fetch(&server.url, &source).await;
+        assert!(text.contains(expected), "{text}");
+    }
+}
+
+#[tokio::test(crate = "seeded")]
+async fn a_proxy_is_used_except_for_loopback() {
+    let (server, listener) = (
+        Server::start().await,
+        TcpListener::bind("127.0.0.1:0").await.unwrap(),
+    );
+    server.respond_with(String::new(), ok(KEYS));
+    let proxy = HttpsProxy::new(
+        &format!("http://user:secret@{}", listener.local_addr().unwrap()),
+        "",
+    );
+    let issuers = HttpIssuers {
+        proxy,
+        ..outside_kubernetes()
+    };
+    let fetch = async |url: String| {
+        let source = KeySource::JwksUrl {
+            url,
+            ca: Some(Arc::clone(&server.ca)),
+        };
+        issuers.fetch("", &source).await
+    };
+    let tunnel = async |status: &str| {
+        let (mut client, mut head) = (
+            BufReader::new(listener.accept().await.unwrap().0),
+            String::new(),
+        );
+        while client.read_line(&mut head).await.unwrap() > 2 {}
+        client
+            .write_all(format!("HTTP/1.1 {status}\r\n\r\n").as_bytes())
+            .await
+            .unwrap();
+        let mut upstream = TcpStream::connect(&server.url["https://".len()..])
+            .await
+            .unwrap();
+        tokio::io::copy_bidirectional(&mut client, &mut upstream)
+            .await
+            .ok();
+        head
+    };
+    let proxied = format!("https://{PROXIED_HOST}/keys");
+
+    let (keys, head) = tokio::join!(fetch(proxied.clone()), tunnel("200 OK"));
+    assert!(keys.unwrap().contains("signs"));
+    assert!(
+        head.starts_with("CONNECT issuer.invalid:443 ") && head.contains("Basic dXNlcjpzZWNyZXQ="),
+        "{head}"
+    );
+
+    let error = tokio::join!(fetch(proxied), tunnel("407 Proxy Authentication Required"))
+        .0
+        .unwrap_err();
+    assert!(
+        error.contains("proxy http://127.0.0.1") && !error.contains("secret"),
+        "{error}"
+    );
+
+    drop(listener);
+    assert!(fetch(server.url.clone()).await.unwrap().contains("signs"));
 }
 
 #[test]
