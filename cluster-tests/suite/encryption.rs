@@ -210,7 +210,39 @@ async fn no_path_of_a_message_leaves_its_text_in_the_volume() -> anyhow::Result<
         .await?;
     ensure!(serve(&endpoint, 404).await?["Message"] == MARKER);
 
-    for queue in ["dead", "copies", "orders.fifo", "subscriber", "undelivered"] {
+    node.run(r#"bus put-rule default all EventPattern={"source":["a"]}"#)
+        .await?;
+    for (queue, input) in [("constant", "Input"), ("template", "InputTemplate")] {
+        node.run(&format!("queue create {queue}")).await?;
+        node.run(&format!(
+            r#"bus put-target default all {queue} {input}="{MARKER}""#
+        ))
+        .await?;
+    }
+    ensure!(
+        node.run("bus show default")
+            .await?
+            .to_string()
+            .matches(MARKER)
+            .count()
+            == 2
+    );
+    node.run("bus send default {} --source a --detail-type b")
+        .await?;
+    let backups = node.server.folder().join("backups");
+    node.run(&format!("backup create {}", backups.display()))
+        .await?;
+    ensure!(contains(&backups, b"template")? && !contains(&backups, MARKER.as_bytes())?);
+
+    for queue in [
+        "dead",
+        "copies",
+        "orders.fifo",
+        "subscriber",
+        "undelivered",
+        "constant",
+        "template",
+    ] {
         ensure!(node.receive(queue).await?.body.contains(MARKER), "{queue}");
     }
     let digest = Sha256::digest(MARKER)
@@ -508,5 +540,33 @@ async fn a_drill_does_not_advise_destroying_the_sealing_key_of_its_source() -> a
         assert_eq!(erasure["sealing_keys"], json!([]));
         assert_eq!(erasure["shared_keys"], original["sealing_keys"]);
     }
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_target_whose_input_is_lost_gets_nothing_and_blocks_no_other() -> anyhow::Result<()> {
+    let mut node = Node::start(&[]).await?;
+    node.run(r#"bus put-rule default all EventPattern={"source":["a"]}"#)
+        .await?;
+    for (queue, input) in [("lost", "Input=1"), ("plain", "InputPath=$.source")] {
+        node.run(&format!("queue create {queue}")).await?;
+        node.run(&format!("bus put-target default all {queue} {input}"))
+            .await?;
+    }
+    node.restart_with(&[2]).await?;
+    node.run("encryption rotate default --abandon-missing --yes")
+        .await?;
+    let send = "bus send default {} --source a --detail-type b";
+    node.run(send).await?;
+    node.receive("plain").await?;
+    node.wait_for("bus show default", "input cannot be decrypted")
+        .await?;
+    let partial = node
+        .try_run("bus put-target default all lost MaximumRetryAttempts=1")
+        .await?;
+    ensure!(partial.said.contains("cannot be decrypted"), "{partial:?}");
+    node.run("bus put-target default all lost Input=2").await?;
+    node.run(send).await?;
+    ensure!(node.receive("lost").await?.body == "2");
     Ok(())
 }

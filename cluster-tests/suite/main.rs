@@ -29,6 +29,7 @@ mod restored_records;
 mod roles;
 mod sdk;
 mod sled;
+mod target_diagnosis;
 mod tenants;
 mod time_series;
 mod topic_diagnosis;

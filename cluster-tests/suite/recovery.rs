@@ -16,7 +16,10 @@ const DEADLINE: Duration = Duration::from_secs(300);
 const MESSAGES: usize = 30;
 
 /// Waits until `server` has applied all that the `others` have applied by now.
-async fn caught_up(server: &Server, others: &[Server]) -> anyhow::Result<()> {
+pub async fn caught_up(
+    server: &Server,
+    others: impl IntoIterator<Item = &Server>,
+) -> anyhow::Result<()> {
     const APPLIED: &str = "hikyaku_raft_applied_index";
     let deadline = Instant::now() + DEADLINE;
     for other in others {

@@ -20,6 +20,7 @@ use queue_url::url;
 mod dead_letter_order;
 mod events;
 mod flow_control;
+mod grants;
 mod identities;
 mod large_batches;
 mod options;
@@ -332,6 +333,16 @@ async fn a_cluster_of_format_level_15_opens_whole() -> anyhow::Result<()> {
     check_features_up_to_level_13(&servers).await?;
     plans::check(&servers[0]).await?;
     identities::check(&servers[2]).await
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_16_opens_whole() -> anyhow::Result<()> {
+    let servers = check_cluster("level-16-cluster.tar.gz").await?;
+    waiting::healthy_at(&servers[0], 16).await?;
+    check_features_up_to_level_13(&servers).await?;
+    plans::check(&servers[0]).await?;
+    identities::check(&servers[2]).await?;
+    grants::check(&servers[0]).await
 }
 
 async fn check_features_up_to_level_13(servers: &[Server]) -> anyhow::Result<()> {

@@ -1,6 +1,7 @@
 //! Token exchanges and sessions on real clusters, with an issuer on loopback.
 
-mod fixture;
+pub mod fixture;
+mod issuers;
 mod permissions;
 mod sessions;
 mod tokens;
@@ -12,7 +13,9 @@ async fn only_a_valid_token_gets_the_permissions_of_its_role() -> anyhow::Result
     let fixture = Fixture::start(1).await?;
     permissions::policies_name_a_role(&fixture).await?;
     tokens::invalid_ones_are_rejected_whatever_the_role(&fixture).await?;
-    tokens::the_audit_log_names_role_and_subject(&fixture).await
+    tokens::the_audit_log_names_role_and_subject(&fixture).await?;
+    issuers::a_namesake_must_adopt_the_roles(&fixture).await?;
+    issuers::exchanges_count_towards_the_rate(&fixture).await
 }
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]

@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use super::lineage::back_up;
 use super::node::{Node, text};
 
-const KEYS: &str = r#"{"keys":[{"kid":"first","kty":"OKP","crv":"Ed25519","x":"9pI68Fy4LzMdQ5HQ14uWCxPZvJnr_gNwOGStgGvx9wA"}]}"#;
+pub const KEYS: &str = r#"{"keys":[{"kid":"first","kty":"OKP","crv":"Ed25519","x":"9pI68Fy4LzMdQ5HQ14uWCxPZvJnr_gNwOGStgGvx9wA"}]}"#;
 
 /// Its keys are static, so nothing is fetched.
-async fn create_issuer(node: &Node, arguments: &str, host: &str) -> anyhow::Result<Value> {
+pub async fn create_issuer(node: &Node, arguments: &str, host: &str) -> anyhow::Result<Value> {
     let file = node.server.folder().join("jwks.json");
     fs::write(&file, KEYS)?;
     node.run(&format!(

@@ -193,6 +193,7 @@ async fn writes_a_fixture() -> anyhow::Result<()> {
     super::topics::fill(&servers[0]).await?;
     super::dead_letter_order::fill(&servers[0]).await?;
     super::tenant_shares::fill(&servers[0]).await?;
+    super::grants::fill(&servers[0]).await?;
     super::options::start_replay(&servers[0])?;
 
     for server in &mut servers {

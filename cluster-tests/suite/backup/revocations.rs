@@ -1,0 +1,239 @@
+//! Particular revocations through restores, and what a restore tells the operator before it starts.
+
+use std::fs;
+
+use anyhow::{Context, Result};
+use hikyaku_client::query::Form;
+use serde_json::json;
+use tokio::net::TcpListener;
+
+use super::identities::{KEYS, create_issuer};
+use super::lineage::back_up;
+use super::node::{Node, text, until};
+use super::unfinished::interrupt_restore;
+use crate::encryption::serve;
+use crate::web_identity::fixture::{Fixture, send};
+
+async fn subscribe_webhook(node: &Node, topic: &str) -> Result<String> {
+    let endpoint = TcpListener::bind("127.0.0.1:0").await?;
+    let url = format!("http://{}/", endpoint.local_addr()?);
+    node.run(&format!("topic subscribe {topic} {url}")).await?;
+    let confirmation = serve(&endpoint, 200).await?;
+    let confirm = Form::new("ConfirmSubscription")
+        .with("TopicArn", text(&confirmation, "TopicArn")?)
+        .with("Token", text(&confirmation, "Token")?);
+    node.server.connect().await?.query(confirm).await?;
+    Ok(url)
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn removed_tokens_and_recipients_stay_removed_and_are_reported() -> Result<()> {
+    let (source, target) = tokio::try_join!(Node::start(1), Node::start(1))?;
+    let location = source.location();
+    let open =
+        r#"Policy={"Statement":[{"Effect":"Allow","Principal":"*","Action":"sns:Subscribe"}]}"#;
+    let inbox = "arn:aws:sqs:us-east-1:000000000000:inbox";
+    source
+        .run_all(&[
+            "tenant create acme --id 111111111111",
+            "token create operator --role admin",
+            "queue create inbox",
+            "topic create own",
+            &format!("topic create news {open} --tenant acme"),
+            r#"bus put-rule default all EventPattern={"source":["a"]} --tenant acme"#,
+            &format!("bus put-target default all inbox Target={inbox} --tenant acme"),
+        ])
+        .await?;
+    let subscribe = Form::new("Subscribe")
+        .with("TopicArn", "arn:aws:sns:us-east-1:111111111111:news")
+        .with("Protocol", "sqs")
+        .with("Endpoint", inbox);
+    source.server.connect().await?.query(subscribe).await?;
+    let webhook = subscribe_webhook(&source, "own").await?;
+    let restore = back_up(&source, &location).await?;
+    let foreign = source.run("topic show news --tenant acme").await?;
+    source
+        .run_all(&[
+            "token delete operator --yes",
+            &format!(
+                "topic unsubscribe news {} --yes --tenant acme",
+                text(&foreign["Subscriptions"][0], "Arn")?
+            ),
+            "bus delete-target default all inbox --yes --tenant acme",
+            &format!("topic unsubscribe own {webhook} --yes"),
+        ])
+        .await?;
+    back_up(&source, &location).await?;
+
+    let report = target.backup(&restore, &location).await?;
+    assert_eq!(
+        report["warnings"]
+            .to_string()
+            .matches("is not restored, because it was deleted")
+            .count(),
+        4,
+        "{report}"
+    );
+    assert_eq!(target.run("token list").await?, json!([]));
+    for topic in ["own", "news --tenant acme"] {
+        assert_eq!(
+            target.run(&format!("topic show {topic}")).await?["Subscriptions"],
+            json!([])
+        );
+    }
+    assert_eq!(
+        target.run("bus show default --tenant acme").await?["Rules"][0]["Targets"],
+        json!([])
+    );
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn what_was_deleted_just_before_its_tenant_stays_deleted_in_any_cluster() -> Result<()> {
+    let (source, target) = tokio::try_join!(Node::start(1), Node::start(1))?;
+    let location = source.location();
+    source.run("tenant create acme").await?;
+    create_issuer(&source, "k8s", "k8s").await?;
+    let key = source.run("key create acme").await?;
+    source
+        .run_all(&[
+            "token create portal --role tenant --tenant acme",
+            "iam-role create acme app --issuer k8s --subject s --full-access",
+        ])
+        .await?;
+    let restore = back_up(&source, &location).await? + " --tenant acme";
+    source
+        .run_all(&[
+            &format!("key delete {}", text(&key, "access_key_id")?),
+            "token delete portal --yes",
+            "iam-role delete acme app --yes",
+            "tenant delete acme --yes",
+        ])
+        .await?;
+    back_up(&source, &location).await?;
+    for node in [&target, &source] {
+        node.backup(&restore, &location).await?;
+        assert_eq!(node.run("tenant show acme").await?["state"], "active");
+        for kind in ["key", "token", "iam-role"] {
+            assert_eq!(
+                node.run(&format!("{kind} list")).await?,
+                json!([]),
+                "{kind}"
+            );
+        }
+    }
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_repeated_suspension_is_not_lifted_by_the_original_cluster() -> Result<()> {
+    let (first, second, third) = tokio::try_join!(Node::start(1), Node::start(1), Node::start(1))?;
+    let location = first.location();
+    first
+        .run_all(&["tenant create acme", "tenant suspend acme"])
+        .await?;
+    second
+        .backup(&back_up(&first, &location).await?, &location)
+        .await?;
+    second
+        .run_all(&["tenant resume acme", "tenant suspend acme"])
+        .await?;
+    let restore = back_up(&second, &location).await?;
+    first.run("tenant resume acme").await?;
+    back_up(&first, &location).await?;
+    third.backup(&restore, &location).await?;
+    assert_eq!(third.run("tenant show acme").await?["state"], "suspended");
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_restored_role_does_not_trust_a_namesake_with_other_keys() -> Result<()> {
+    let (source, target) = tokio::try_join!(Node::start(1), Node::start(1))?;
+    create_issuer(&source, "k8s", "same").await?;
+    source
+        .run("iam-role create default app --issuer k8s --subject s --full-access")
+        .await?;
+    let restore = back_up(&source, &source.location()).await?;
+    let keys = target.server.folder().join("other.json");
+    fs::write(
+        &keys,
+        KEYS.replace(
+            "9pI68Fy4LzMdQ5HQ14uWCxPZvJnr_gNwOGStgGvx9wA",
+            "11qYAYKxCrfVS_7TyWQHOg7hcvPapiMlrwIaaPcHURo",
+        ),
+    )?;
+    target
+        .run(&format!(
+            "issuer create k8s --url https://same.invalid --jwks-file {}",
+            keys.display()
+        ))
+        .await?;
+    let report = target.backup(&restore, &source.location()).await?;
+    assert_eq!(
+        report["left_out"]["iam_roles"],
+        json!(["000000000000/app"]),
+        "{report}"
+    );
+    assert_eq!(target.run("iam-role list").await?, json!([]));
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_rollback_does_not_bring_back_revoked_sessions() -> Result<()> {
+    let mut fixture = Fixture::start(1).await?;
+    let session = fixture.session(fixture.router()).await?;
+    let server = &mut fixture.processes[0].server;
+    let image = super::grants::take_image(server).await?;
+    fixture
+        .router()
+        .run_all(&["iam-role revoke acme orders --yes", "iam-role list"])
+        .await?;
+    let server = &mut fixture.processes[0].server;
+    server.kill()?;
+    server.place(image);
+    server.restart().await?;
+    let node = fixture.processes.first().context("a node")?;
+    until("the revocation", async || {
+        Ok(send(node, &session).await?.starts_with("403"))
+    })
+    .await?;
+    assert_eq!(
+        node.run("iam-role show acme orders").await?["generation"],
+        2
+    );
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_restore_warns_of_webhooks_and_keeps_its_backup_from_prune() -> Result<()> {
+    let (source, target) = tokio::try_join!(Node::start(1), Node::start(1))?;
+    let location = source.location();
+    source.run("topic create news").await?;
+    subscribe_webhook(&source, "news").await?;
+    let first = source.backup("create", &location).await?;
+    let restore = format!("restore --backup {}", text(&first, "id")?);
+    for (flag, warns) in [("", true), ("--pause-http-subscriptions", false)] {
+        let planned = target
+            .try_backup(&format!("{restore} --dry-run {flag}"), &location)
+            .await?;
+        assert_eq!(
+            planned.said.contains("--pause-http-subscriptions"),
+            warns,
+            "{planned:?}"
+        );
+    }
+
+    interrupt_restore(&target, &location).await?;
+    source.backup("create", &location).await?;
+    let pruned = source.backup("prune --keep 1", &location).await?;
+    assert_eq!(
+        [&pruned["deleted"], &pruned["kept_for_restore"]],
+        [&json!([]), &json!([first["id"]])]
+    );
+    target.backup(&restore, &location).await?;
+    assert_eq!(
+        source.backup("prune --keep 1", &location).await?["deleted"],
+        json!([first["id"]])
+    );
+    Ok(())
+}

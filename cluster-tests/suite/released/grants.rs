@@ -1,0 +1,53 @@
+//! What format level 16 adds to a fixture: the record of a deleted token, and an encrypted input of a target.
+
+use anyhow::ensure;
+use hikyaku_cluster_tests::process::Server;
+
+use super::tenancy::run;
+
+/// A backup from before the deletion, beside the volumes.
+fn location(server: &Server) -> String {
+    server
+        .folder()
+        .join("cluster/backups")
+        .display()
+        .to_string()
+}
+
+pub async fn fill(server: &Server) -> anyhow::Result<()> {
+    for command in [
+        "tenant create grants",
+        "token create kept --role tenant --tenant grants",
+        "token create deleted --role tenant --tenant grants",
+        &format!("backup create {}", location(server)),
+        "token delete deleted --yes",
+        "queue create inbox --tenant grants",
+        r#"bus put-rule default all EventPattern={"source":["a"]} --tenant grants"#,
+        "bus put-target default all inbox Input=[16] --tenant grants",
+    ] {
+        run(server, command).await?;
+    }
+    Ok(())
+}
+
+pub async fn check(server: &Server) -> anyhow::Result<()> {
+    run(
+        server,
+        "bus send default {} --source a --detail-type b --tenant grants",
+    )
+    .await?;
+    let messages = run(server, "receive inbox --wait 20 --tenant grants").await?;
+    ensure!(messages[0]["Body"] == "[16]", "{messages}");
+    run(server, "tenant delete grants --yes").await?;
+    run(
+        server,
+        &format!("backup restore {} --tenant grants", location(server)),
+    )
+    .await?;
+    let tokens = run(server, "token list").await?.to_string();
+    ensure!(
+        tokens.contains(r#""kept""#) && !tokens.contains(r#""deleted""#),
+        "{tokens}"
+    );
+    Ok(())
+}
