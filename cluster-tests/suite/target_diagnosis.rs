@@ -7,7 +7,7 @@ use crate::backup::node::Node;
 const SENDER: &str = "111111111111";
 
 fn policy(action: &str, condition: &Value) -> String {
-    let services = json!({ "Service": ["events.amazonaws.com", "scheduler.amazonaws.com"] });
+    let services = json!({ "Service": ["events.amazonaws.com", "scheduler.amazonaws.com", "sns.amazonaws.com"] });
     format!(
         "Policy={}",
         json!({ "Statement": [{ "Effect": "Allow", "Principal": services, "Action": action, "Condition": condition }] })
@@ -44,12 +44,15 @@ async fn doctor_names_the_targets_that_allow_only_the_service() -> anyhow::Resul
         "bus put-target default all a Target=arn:aws:sns:us-east-1:000000000000:news --tenant acme",
         "bus put-target default all b Target=arn:aws:sns:us-east-1:000000000000:absent --tenant acme",
         "bus put-target default all c Target=arn:aws:sqs:us-east-1:999999999999:absent --tenant acme",
+        "topic create own --tenant acme",
+        "topic subscribe own absent DeadLetterQueue=arn:aws:sqs:us-east-1:000000000000:inbox --tenant acme",
         "schedule create later at(2150-01-01T09:00:00) arn:aws:sqs:us-east-1:000000000000:inbox --tenant acme",
     ]).await?;
     let found = findings(&node).await?;
-    assert_eq!(found.len(), 2, "{found:?}");
+    assert_eq!(found.len(), 3, "{found:?}");
     for (finding, names) in found.iter().zip([
         [":inbox ", "schedule/default/later"],
+        [":inbox ", ":own"],
         [":news ", "rule/all"],
     ]) {
         assert!(

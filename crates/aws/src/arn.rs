@@ -88,6 +88,11 @@ impl AccountId {
         Self("anonymous".to_owned())
     }
 
+    /// Stands for an account that no policy names.
+    pub(crate) fn unnamed() -> Self {
+        Self("-".repeat(ACCOUNT_DIGITS))
+    }
+
     /// The digits.
     #[must_use]
     pub fn as_str(&self) -> &str {

@@ -332,6 +332,55 @@ fn a_service_sends_for_another_account_only_if_the_policy_names_that() {
         (vec![allow(&json!({ "AWS": ROLE }))], (false, false)),
         (vec![allow(&json!("*"))], (true, false)),
         (
+            vec![with(
+                allow(&json!("*")),
+                json!({ "ArnLike": { "aws:SourceArn": "arn:aws:events:*:*:rule/*" } }),
+            )],
+            (false, true),
+        ),
+        (
+            vec![with(
+                allow(&json!("*")),
+                json!({ "Null": { "aws:SourceArn": "false" } }),
+            )],
+            (false, true),
+        ),
+        (
+            vec![with(
+                allow(&json!({ "AWS": OTHER })),
+                json!({ "ArnEquals": { "aws:SourceArn": RULE } }),
+            )],
+            (true, false),
+        ),
+        (
+            vec![with(
+                allow(&json!({ "AWS": OTHER })),
+                json!({ "ArnEquals": { "aws:PrincipalArn": ROOT } }),
+            )],
+            (false, false),
+        ),
+        (
+            vec![
+                allow(&json!({ "AWS": OTHER })),
+                statement("Deny", "Principal", &json!({ "AWS": ROLE })),
+            ],
+            (false, false),
+        ),
+        (
+            vec![
+                when("StringEquals", "aws:SourceAccount", OTHER),
+                statement("Deny", "Principal", &json!({ "AWS": OTHER })),
+            ],
+            (false, false),
+        ),
+        (
+            vec![
+                when("StringEquals", "aws:SourceAccount", OTHER),
+                statement("Deny", "NotPrincipal", &service),
+            ],
+            (true, false),
+        ),
+        (
             vec![
                 allow(&json!("*")),
                 statement("Deny", "Principal", &json!({ "AWS": OTHER })),

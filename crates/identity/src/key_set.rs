@@ -187,7 +187,7 @@ impl Material {
         } = algorithm.scheme
         else {
             return Some(Self::Rsa {
-                n: integer(json["n"].as_str()?, MODULUS_BYTES)?,
+                n: integer(json["n"].as_str()?, MODULUS_BYTES).filter(|n| has_enough_bits(n))?,
                 e: integer(json["e"].as_str()?, 1..=4)?,
             });
         };
@@ -230,6 +230,12 @@ fn integer(encoded: &str, length: RangeInclusive<usize>) -> Option<String> {
     length
         .contains(&bytes.len())
         .then(|| URL_SAFE_NO_PAD.encode(bytes))
+}
+
+/// A modulus of the shortest length must use its highest bit.
+fn has_enough_bits(modulus: &str) -> bool {
+    significant_bytes(modulus)
+        .is_some_and(|bytes| bytes.len() > *MODULUS_BYTES.start() || bytes[0] >= 0x80)
 }
 
 fn coordinate(encoded: &str, length: usize) -> Option<String> {
@@ -289,6 +295,7 @@ mod tests {
             json!({ "kty": "EC", "kid": "a", "crv": "P-256", "x": "AQAB", "y": "AQAB" });
         for key in [
             rsa("a", &[255; 128]),
+            rsa("a", &[15; 256]),
             with("n", json!("%")),
             with("e", json!(null)),
             beside_the_curve,

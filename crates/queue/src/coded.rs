@@ -104,7 +104,6 @@ values! {
     u16: |it, writer| writer.number(u64::from(*it)), |reader, what| reader.small(what);
     u32: |it, writer| writer.number(u64::from(*it)), |reader, what| reader.small(what);
     u64: |it, writer| writer.number(*it), |reader, what| reader.number(what);
-    i64: |value, writer| writer.signed(*value), |reader, what| reader.signed(what);
     bool: |it, writer| writer.flag(*it), |reader, what| reader.flag(what);
     String: |it, writer| writer.text(it), |reader, what| reader.text(what).map(Self::from);
     Arc<str>: |it, writer| writer.text(it), |reader, what| reader.text(what).map(Self::from);

@@ -40,6 +40,8 @@ pub struct ReplayPage {
     pub after: Name,
     /// The bodies, in order.
     pub names: Vec<Name>,
+    /// Empty unless the wall clocks have ever stepped: about when each was sent, by the present clocks.
+    pub stepped_times_ms: Vec<u64>,
     /// When the oldest message of the history was sent, in ms since the epoch.
     pub oldest_ms: Option<u64>,
     /// Whether the history has no more for the replay now.

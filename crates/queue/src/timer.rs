@@ -121,10 +121,10 @@ pub enum AfterTick {
         /// See [`Tick::due_ms`].
         due_ms: u64,
     },
-    /// It does not fire, and gets another tick.
+    /// It does not fire, and gets another tick or none.
     Reschedule {
         /// See [`Timer::next`].
-        next: Tick,
+        next: Option<Tick>,
     },
 }
 

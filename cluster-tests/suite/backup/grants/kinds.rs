@@ -98,7 +98,7 @@ impl Entry {
             GrantKind::TenantState => vec![format!("tenant suspend {name}")],
             GrantKind::AccessKey => vec![
                 format!("key delete {name}"),
-                format!("key update {name} --send narrow"),
+                format!("key update {name} --expires 30d"),
             ],
             GrantKind::KeyState => vec![format!("key disable {name}")],
             GrantKind::Token => vec![format!("token delete {name} --yes")],
@@ -148,7 +148,7 @@ impl Entry {
             }
             GrantKind::AccessKey | GrantKind::KeyState => {
                 find(&lists.keys, "access_key_id")["state"] == "active"
-                    && node.run(&format!("key show {name}")).await?["policy"].is_null()
+                    && node.run(&format!("key show {name}")).await?["expires_at"].is_null()
             }
             GrantKind::Token => !find(&lists.tokens, "name").is_null(),
             GrantKind::Issuer => find(&lists.issuers, "name")["audiences"] == json!(["hikyaku"]),

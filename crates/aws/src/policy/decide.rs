@@ -15,12 +15,8 @@
 //! always repair a policy: see [`PolicyAction`](super::PolicyAction).
 
 use super::document::{Effect, IdentityPolicy, ResourcePolicy, Statement};
-use super::principal::{Principal, Reach};
-use super::request::{ConditionContext, PolicyRequest};
-use crate::arn::{AccountId, Arn};
-
-/// Stands for an account that no policy names.
-const UNNAMED_ACCOUNT: &str = "------------";
+use super::principal::Reach;
+use super::request::PolicyRequest;
 
 /// The decision about a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,73 +75,6 @@ impl PolicyRequest<'_> {
         }
     }
 
-    /// Decides the request of a service for the resource `aws:SourceArn` of another account. The policy must name that
-    /// sender: by allowing its account, or in a condition of a statement that allows the service.
-    #[must_use]
-    pub fn decide_for_sender(&self, policy: Option<&ResourcePolicy>) -> Decision {
-        let as_service = self.decide(policy, None);
-        let (Some(policy), Some(sender)) = (policy, self.sender()) else {
-            return Decision::NotAllowed;
-        };
-        let as_account = PolicyRequest {
-            principal: &sender,
-            ..*self
-        };
-        match as_service {
-            Decision::Denied(_) => as_service,
-            Decision::Allowed if self.names_sender_in_condition(policy, false) => as_service,
-            Decision::Allowed | Decision::NotAllowed => as_account.decide(Some(policy), None),
-        }
-    }
-
-    /// Whether a policy allows the service without naming the sender. Conditions that cannot be decided are taken to
-    /// hold, so that a client can tell without the server's configuration.
-    #[must_use]
-    pub fn allows_only_the_service(&self, policy: &ResourcePolicy) -> bool {
-        let allows = |request: &PolicyRequest<'_>| {
-            allowing(policy).any(|statement| request.reach(statement, true) != Reach::None)
-        };
-        let as_account = |sender| {
-            allows(&PolicyRequest {
-                principal: &sender,
-                ..*self
-            })
-        };
-        allows(self)
-            && !self.names_sender_in_condition(policy, true)
-            && !self.sender().is_some_and(as_account)
-    }
-
-    /// The root of the account of `aws:SourceArn`.
-    fn sender(&self) -> Option<Principal> {
-        let source = Arn::parse(self.context.source_arn?)?;
-        AccountId::try_new(source.account).map(Principal::root)
-    }
-
-    /// Whether a statement allows this request, but not the same from another account.
-    fn names_sender_in_condition(&self, policy: &ResourcePolicy, undecided: bool) -> bool {
-        let Some(source) = self.context.source_arn.and_then(Arn::parse) else {
-            return false;
-        };
-        let namesake = Arn {
-            account: UNNAMED_ACCOUNT,
-            ..source
-        }
-        .to_string();
-        let context = ConditionContext {
-            source_arn: Some(&namesake),
-            ..*self.context
-        };
-        let stranger = PolicyRequest {
-            context: &context,
-            ..*self
-        };
-        allowing(policy).any(|statement| {
-            self.reach(statement, undecided) != Reach::None
-                && stranger.reach(statement, undecided) == Reach::None
-        })
-    }
-
     /// Whether the root of the owning account does what is needed to repair a policy.
     fn repairs_policy(&self, identity: Option<&IdentityPolicy>) -> bool {
         identity.is_none() && self.is_owner() && self.action.repairs_policy
@@ -183,7 +112,7 @@ impl PolicyRequest<'_> {
     }
 
     /// How a statement applies, if it does. `undecided` is the outcome of each part that cannot be decided.
-    fn reach(&self, statement: &Statement, undecided: bool) -> Reach {
+    pub(super) fn reach(&self, statement: &Statement, undecided: bool) -> Reach {
         let reach = match &statement.principals {
             None => Reach::Direct,
             Some(named) if !named.inverted => named
@@ -203,11 +132,4 @@ impl PolicyRequest<'_> {
             && conditions.all(|condition| decided(condition.holds(self)));
         if applies { reach } else { Reach::None }
     }
-}
-
-fn allowing(policy: &ResourcePolicy) -> impl Iterator<Item = &Statement> {
-    policy
-        .0
-        .iter()
-        .filter(|statement| statement.effect == Effect::Allow)
 }

@@ -219,6 +219,11 @@ impl NamedKey {
             signed.then(|| Found::Text(text.to_owned()))
         };
         let found = match self {
+            Self::PrincipalArn | Self::PrincipalType | Self::UserId | Self::UserName
+                if principal.is_any_member() =>
+            {
+                return None;
+            }
             Self::CurrentTime | Self::EpochTime => {
                 // In whole seconds, as policies write them.
                 let now_ms = context.now_ms / 1_000 * 1_000;

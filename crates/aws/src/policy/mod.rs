@@ -23,6 +23,7 @@ mod principal;
 mod refusal;
 mod request;
 mod restrictions;
+mod sender;
 mod text;
 mod wire;
 

@@ -14,7 +14,7 @@ use std::borrow::Cow;
 use std::fmt;
 
 use super::fault::PolicyFault;
-use crate::arn::{AccountId, RoleArn};
+use crate::arn::{AccountId, Arn, RoleArn};
 
 /// The longest name of a user, in characters (IAM's own limit).
 const MAX_USER_NAME: usize = 64;
@@ -26,6 +26,8 @@ pub struct Principal {
     user: Option<String>,
     session: Option<Box<RoleSession>>,
     service: Option<&'static str>,
+    /// Whether it stands for the root and every user and session of its account.
+    is_any_member: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -44,6 +46,30 @@ impl Principal {
             user: None,
             session: None,
             service: None,
+            is_any_member: false,
+        }
+    }
+
+    /// Someone in an account, who is not known. It is allowed only what all of them are.
+    pub(super) fn any_member(account: AccountId) -> Self {
+        Self {
+            is_any_member: true,
+            ..Self::root(account)
+        }
+    }
+
+    pub(super) const fn is_any_member(&self) -> bool {
+        self.is_any_member
+    }
+
+    /// The same kind of principal in an account that no policy names.
+    pub(super) fn stranger(&self) -> Self {
+        match self.is_service() {
+            true => self.clone(),
+            false => Self {
+                account: AccountId::unnamed(),
+                ..self.clone()
+            },
         }
     }
 
@@ -52,10 +78,8 @@ impl Principal {
     pub fn user(account: AccountId, name: &str) -> Option<Self> {
         let user = is_user_name(name).then(|| name.to_owned());
         Some(Self {
-            account,
             user: Some(user?),
-            session: None,
-            service: None,
+            ..Self::root(account)
         })
     }
 
@@ -221,8 +245,18 @@ impl NamedPrincipals {
         let reach = |named: &Named| match named {
             Named::Everyone => Reach::Direct,
             Named::Account(account) if *account != principal.account => Reach::None,
-            Named::Account(_) if principal.has_identity_policy() => Reach::Account,
+            Named::Account(_) if principal.has_identity_policy() || principal.is_any_member => {
+                Reach::Account
+            }
             Named::Account(_) => Reach::Direct,
+            Named::Identity(arn) | Named::AnySession(arn) if principal.is_any_member => {
+                match is_denied
+                    && Arn::parse(arn).is_some_and(|arn| arn.account == principal.account.as_str())
+                {
+                    true => Reach::Direct,
+                    false => Reach::None,
+                }
+            }
             Named::Identity(arn) if principal.role_arn() == Some(arn.as_str()) => Reach::Direct,
             Named::Identity(arn) if *arn == principal.to_string() => Reach::Direct,
             Named::AnySession(role) if is_denied && principal.role_arn() == Some(role.as_str()) => {

@@ -7,7 +7,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{
     Name, Operation, PartitionId, QueueId, QueueOptions, ReplayOrder, ReplayState, ReplayStep,
-    Reply, SubscriptionId,
+    Reply, STEP_MS_MAX, SubscriptionId,
 };
 
 use super::messages::unexpected;
@@ -125,7 +125,15 @@ impl Node {
             .read_published(page.names.iter().copied(), PAGE_BYTES)
             .await;
         let mut messages = Vec::with_capacity(bodies.len());
-        for (name, (at_ms, mut body)) in page.names.iter().zip(bodies) {
+        for (index, (name, (mut at_ms, mut body))) in page.names.iter().zip(bodies).enumerate() {
+            // The body has the time before a step of the clocks. Its history has already found it to be in the period.
+            if page
+                .stepped_times_ms
+                .get(index)
+                .is_some_and(|stepped_ms| stepped_ms.abs_diff(at_ms) > STEP_MS_MAX / 2)
+            {
+                at_ms = page.order.from_ms;
+            }
             if self.view().keys.open_unless_lost(&mut body).await.is_err() {
                 break;
             }

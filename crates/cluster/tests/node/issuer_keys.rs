@@ -225,7 +225,8 @@ async fn a_refresh_moves_to_the_successor_of_an_unreachable_leader() {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_issuer_is_reported_while_all_its_tokens_have_unknown_keys() {
-    let (_nodes, router, _server) = start().await;
+    let (_nodes, router, server) = start().await;
+    router.start_issuer_fetcher(server);
     let issuer = router.catalogue().issuer(MAIN).expect("exists");
     let is_reported = || {
         router

@@ -277,8 +277,6 @@ async fn a_long_delay_that_begins_during_a_held_step_is_not_shortened_by_it() {
         }]
     };
     machine.set_wall_clock(DAY_MS);
-    assert!(try_send(&node, &orders, delayed()).await.is_err());
-    machine.set_wall_clock(HOUR_MS);
     send(&node, &orders, delayed()).await;
     assert!(node.accept_time().await.is_empty());
     for (minutes, expected) in [(29, &[][..]), (2, &[1])] {

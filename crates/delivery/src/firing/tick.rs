@@ -65,9 +65,7 @@ impl<'a> DueTick<'a> {
         };
         let then = match (&schedule, next) {
             // The wall clocks were set back.
-            _ if tick_ms > now_ms => AfterTick::Reschedule {
-                next: next.unwrap_or(Tick::at(tick_ms)),
-            },
+            _ if tick_ms > now_ms => AfterTick::Reschedule { next },
             (Some(schedule), None) if schedule.deletes_after_completion => AfterTick::Delete,
             _ => AfterTick::Advance {
                 fired_ms: tick_ms,

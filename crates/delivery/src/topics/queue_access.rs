@@ -27,6 +27,8 @@ pub const DEAD_LETTER_QUEUE_NEEDS_POLICY: &str = "Hikyaku.DeadLetterQueueNeedsPo
 pub struct NamedQueue {
     arn: QueueArn,
     needs_policy: bool,
+    /// Whether it is a dead-letter queue of another tenant than the subscriber, which nobody confirms.
+    must_name_sender: bool,
 }
 
 /// Decides about deliveries to queues.
@@ -45,7 +47,7 @@ pub(crate) struct ServiceRequest<'a> {
     pub action: PolicyAction,
     pub owner: &'a AccountId,
     pub resource: &'a str,
-    /// Whether a rule or schedule of another tenant sends. A subscription has the consent of the queue's owner instead.
+    /// Whether another tenant sends without the owner's consent, which a confirmed subscription has.
     pub must_name_sender: bool,
 }
 
@@ -60,12 +62,10 @@ impl NamedQueue {
     pub fn dead_letter(topic: &QueueRecord, subscription: &SubscriptionRecord) -> Option<Self> {
         let arn = SubscriptionAttributes(&subscription.attributes).dead_letter_queue();
         let arn = arn.filter(|it| topic.is_fifo() || !it.name.is_fifo())?;
-        Some(Self::new(
-            arn,
-            topic,
-            subscription,
-            DEAD_LETTER_QUEUE_NEEDS_POLICY,
-        ))
+        Some(Self {
+            must_name_sender: arn.account.as_str() != subscription.owner.to_string(),
+            ..Self::new(arn, topic, subscription, DEAD_LETTER_QUEUE_NEEDS_POLICY)
+        })
     }
 
     fn new(
@@ -77,7 +77,11 @@ impl NamedQueue {
         let is_own =
             subscription.owner == topic.tenant && arn.account.as_str() == topic.tenant.to_string();
         let needs_policy = !is_own || subscription.attributes.contains_key(mark);
-        Self { arn, needs_policy }
+        Self {
+            arn,
+            needs_policy,
+            must_name_sender: false,
+        }
     }
 }
 
@@ -107,7 +111,7 @@ impl QueueAccess {
                 action: Action::SendMessage.in_policies(),
                 owner: &named.arn.account,
                 resource: &arn.to_string(),
-                must_name_sender: false,
+                must_name_sender: named.must_name_sender,
             };
             self.decide(node, &queue, &request)
         };

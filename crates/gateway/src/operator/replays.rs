@@ -86,8 +86,12 @@ fn start_of_period(
             "UntilMs",
             format!("The history starts at {}.", timestamp(first_ms)),
         ),
-        // The clocks of nodes differ a little.
-        (from_ms, _) => Ok(from_ms.unwrap_or(start_ms.saturating_sub(1_000))),
+        (Some(from_ms), _) => Ok(from_ms),
+        // Not `start_ms`, which is too late if the clocks were set back. Those of nodes also differ a little.
+        (None, _) => {
+            let kept_seconds = source.options().history_seconds.map_or(0, u64::from);
+            Ok(now_ms.saturating_sub((kept_seconds + 1) * 1_000))
+        }
     }
 }
 
@@ -175,6 +179,10 @@ async fn describe(source: &QueueRecord, call: &Call<'_>) -> Result<ReplayDescrip
         true => delay_reason(source, &order, call).await,
         false => None,
     };
+    let first_ms = source
+        .history_start_ms(0)
+        .unwrap_or(0)
+        .max(source.created_at_ms);
     description.replay = Some(Replay {
         id: order.id.to_string(),
         status: match status.state {
@@ -186,7 +194,7 @@ async fn describe(source: &QueueRecord, call: &Call<'_>) -> Result<ReplayDescrip
         },
         destination: target.map(|it| it.name.clone()),
         started_ms: order.started_ms,
-        from_ms: order.from_ms.max(source.created_at_ms),
+        from_ms: order.from_ms.max(first_ms.min(order.started_ms)),
         until_ms: order.until_ms.unwrap_or(order.started_ms),
         rate: order.rate,
         copied: status.copied,

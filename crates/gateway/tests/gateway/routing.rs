@@ -22,6 +22,7 @@ const SETTLED: Duration = Duration::from_secs(5);
 async fn queue(fixture: &Fixture, owner: Signer, name: &str) -> String {
     let policy = json!({ "Statement": [{
         "Effect": "Allow", "Principal": { "Service": "events.amazonaws.com" }, "Action": "sqs:SendMessage",
+        "Condition": { "StringEquals": { "aws:SourceAccount": tenant(ALICE).to_string() } },
     }] });
     let members = json!({ "QueueName": name, "Attributes": { "Policy": policy.to_string() } });
     fixture.operate(owner, "CreateQueue", members).await;

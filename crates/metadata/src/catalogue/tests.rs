@@ -23,6 +23,7 @@ fn remove(state: &mut ClusterState, key: u64) {
         at_ms,
     };
     state.records.notes.removals.insert(revision, removal);
+    state.record_grant_changes();
 }
 
 /// A tenant between two notes.
@@ -33,6 +34,7 @@ fn state() -> ClusterState {
     let (tenant, name) = (TenantId::from_random(1), "acme".to_owned());
     CreateTenant { tenant, name }.apply(&mut state).unwrap();
     put(&mut state, 2);
+    state.record_grant_changes();
     state
 }
 

@@ -41,6 +41,8 @@ impl ClusterState {
             }
         }
         self.forget_excess_grants();
+        // The records that were just written are no grants.
+        self.records.take_changed_grants();
     }
 
     /// `base` has the terms before the change.

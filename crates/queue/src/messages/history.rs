@@ -4,7 +4,6 @@
 //! group are read from the body.
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::coded::fields;
 use crate::command::LATEST_LOG_TIME;
 use crate::ids::PackedName;
 use crate::messages::live_run::LiveRun;
@@ -20,17 +19,6 @@ const MARGIN_MS: u64 = 2 * STAMP_MS;
 pub(crate) struct History {
     names: UntouchedMessages,
     sizes: Sizes,
-    /// `None` once the messages from before the last step of the wall clocks are gone.
-    pub step: Option<ClockStep>,
-}
-
-/// The steps of the wall clocks since the oldest message. Stamps stay as they are, because replays ask for them.
-#[derive(Debug, Default, Clone, Copy)]
-pub(crate) struct ClockStep {
-    /// The latest stamp before the last step.
-    through_ms: u64,
-    /// The sum of the steps. If it is positive, those messages are that much younger than their stamps say.
-    ahead_ms: i64,
 }
 
 /// The part of a history that has every message of a period, and perhaps a few more.
@@ -76,43 +64,24 @@ impl History {
         last.unwrap_or(PackedName::BEFORE_ALL)
     }
 
-    /// Notes a step of the time of day.
+    /// Moves the stamps with a step of the time of day, so that every message keeps its age.
     pub fn follow_step(&mut self, step_ms: i64) {
-        let ahead_ms = self.step.map_or(0, |step| step.ahead_ms);
-        self.step = self.names.back().map(|latest| ClockStep {
-            through_ms: latest.sent_at(),
-            ahead_ms: ahead_ms.saturating_add(step_ms),
-        });
+        self.names
+            .restamp(|stamp| stamp.saturating_add_signed(step_ms).min(LATEST_LOG_TIME));
     }
 
-    /// The time of day from which the age of the oldest message counts.
-    pub fn oldest_since(&self) -> Option<u64> {
-        let stamp = self.oldest()?;
-        let step = self.step.filter(|step| stamp <= step.through_ms);
-        Some(stamp.saturating_add_signed(step.map_or(0, |step| step.ahead_ms.max(0))))
-    }
-
-    /// Drops up to `budget` ranges whose age counts from `horizon` or earlier.
+    /// Drops up to `budget` ranges that were sent at or before `horizon`.
     pub fn trim(&mut self, horizon: u64, budget: usize) {
         for _ in 0..budget {
-            let Some(range) = self
-                .names
-                .front()
-                .filter(|_| self.oldest_since() <= Some(horizon))
-            else {
-                break;
+            let Some(range) = self.names.front().filter(|it| it.sent_at() <= horizon) else {
+                return;
             };
             self.sizes.take_range(range);
             self.names.drop_front();
         }
-        let oldest = self.oldest();
-        self.step
-            .take_if(|step| oldest.is_none_or(|stamp| stamp > step.through_ms));
     }
 
     pub fn span(&self, from_ms: u64, until_ms: u64) -> Span {
-        // After a step back, a stamp may be much later than the time of sending.
-        let until_ms = until_ms.max(self.step.map_or(0, |step| step.through_ms));
         let last = |stamp| self.names.last_stamped_until(stamp);
         let last = |stamp| last(stamp).unwrap_or(PackedName::BEFORE_ALL);
         Span {
@@ -131,6 +100,11 @@ impl History {
     /// The names after one, in order.
     pub fn after(&self, name: PackedName) -> impl Iterator<Item = PackedName> {
         self.names.names_after(name).map(|(name, _)| name)
+    }
+
+    /// The stamps of those names.
+    pub fn stamps_after(&self, name: PackedName) -> impl Iterator<Item = u64> {
+        self.names.names_after(name).map(|(_, stamp)| stamp)
     }
 
     /// All names in order, with their stamps.
@@ -156,19 +130,15 @@ impl History {
         self.sizes.check(self.names.iter(), std::iter::empty())
     }
 
-    /// Without [`Self::step`].
     pub fn write(&self, writer: &mut Writer) {
         self.names.write(writer);
         self.sizes.write(writer);
     }
 
-    pub fn read(reader: &mut Reader<'_>, step: Option<ClockStep>) -> Result<Self, DecodeError> {
+    pub fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
         Ok(Self {
-            step,
             names: UntouchedMessages::read(reader)?,
             sizes: Sizes::read(reader)?,
         })
     }
 }
-
-fields! { ClockStep { through_ms, ahead_ms } }

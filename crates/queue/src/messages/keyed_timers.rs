@@ -17,6 +17,9 @@ const TIMER_BYTES: usize = (56 + 24) * 3 / 2 + 24;
 /// A page ends once its definitions have this many bytes, because they travel in one response.
 const PAGE_BYTES: u64 = 4 << 20;
 
+/// Stands for the next tick of a timer that had none, until the leader has computed it: the end of the year 9999.
+const UNKNOWN_TICK_MS: u64 = 253_402_214_400_000;
+
 /// See the module.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct KeyedTimers {
@@ -109,7 +112,9 @@ impl KeyedTimers {
         for (key, packed) in self.by_key.clone().iter() {
             let mut timer = packed.unpack(key);
             timer.last_tick_ms.take_if(|tick_ms| *tick_ms > day_ms);
-            if let Some(tick) = timer.next.as_mut().filter(|_| timer.is_enabled) {
+            if timer.is_enabled {
+                // Its end may not have come after all.
+                let tick = timer.next.get_or_insert(Tick::at(UNKNOWN_TICK_MS));
                 tick.due_ms = tick.due_ms.min(day_ms);
             }
             self.insert(timer);

@@ -218,6 +218,19 @@ impl UntouchedMessages {
         }
     }
 
+    /// Changes every stamp, by a function that keeps their order.
+    pub fn restamp(&mut self, change: impl Fn(u64) -> u64) {
+        let ranges = self.iter().map(|range| {
+            NameRange::new(
+                range.first,
+                change(range.sent_at()),
+                range.entries(),
+                range.count(),
+            )
+        });
+        self.ranges = ranges.collect();
+    }
+
     pub fn front(&self) -> Option<NameRange> {
         self.ranges.front().copied()
     }

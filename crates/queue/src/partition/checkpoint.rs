@@ -129,6 +129,10 @@ impl Partition {
         if version >= DAY_VERSION {
             self.time_of_day.write(&mut writer);
         }
+        if self.format_level().supports(Feature::ClockSteps) {
+            writer.flag(self.net_step_ms.is_some());
+            writer.signed(self.net_step_ms.unwrap_or(0));
+        }
         if self.format_level().supports(Feature::Topics) {
             self.outboxes.write(&mut writer);
         }
@@ -194,6 +198,10 @@ impl Partition {
         }
         if version >= DAY_VERSION {
             partition.time_of_day = TimeOfDay::read(&mut reader)?;
+        }
+        if partition.format_level().supports(Feature::ClockSteps) {
+            let has_stepped = reader.flag("clock step")?;
+            partition.net_step_ms = has_stepped.then_some(reader.signed("clock step")?);
         }
         if partition.format_level().supports(Feature::Topics) {
             partition.outboxes = Outboxes::read(&mut reader)?;

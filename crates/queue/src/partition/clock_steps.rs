@@ -16,11 +16,14 @@ impl Partition {
     pub(super) fn set_time_of_day(&mut self, offset_ms: i64, is_step: bool) {
         let before_ms = self.time_of_day.offset_at(self.applied.now);
         let change_ms = offset_ms.saturating_sub(before_ms);
-        let step_ms = if is_step {
+        let behind_ms = self.net_step_ms.unwrap_or(0).min(0).saturating_neg();
+        // An outage neither sets the time back, nor is it what undoes the steps back so far.
+        let step_ms = if is_step || change_ms < 0 {
             change_ms
+        } else if change_ms.saturating_add_unsigned(STEP_MS_MAX) >= behind_ms {
+            change_ms.min(behind_ms)
         } else {
-            // An outage neither sets the time back, nor is it what undoes an earlier step back.
-            change_ms.min(self.time_of_day.highest_offset().saturating_sub(before_ms))
+            0
         };
         self.time_of_day.set(self.applied.now, offset_ms);
         if step_ms.unsigned_abs() > STEP_MS_MAX && self.format_level().supports(Feature::ClockSteps)
@@ -29,8 +32,9 @@ impl Partition {
         }
     }
 
-    /// It visits every scheduled message and keyed timer.
+    /// It visits every scheduled message, range of a history and keyed timer.
     fn follow_step(&mut self, step_ms: i64) {
+        self.net_step_ms = Some(self.net_step_ms.unwrap_or(0).saturating_add(step_ms));
         let day_ms = self.moment().day_ms;
         let rewinds_ticks = step_ms < 0 && step_ms.unsigned_abs() > TICK_WAIT_MS_MAX;
         let queues: Vec<QueueId> = self.slices.keys().copied().collect();

@@ -57,7 +57,6 @@ impl Partition {
                 return Ok(());
             }
             AfterTick::Reschedule { next } => {
-                let next = Some(next);
                 self.keyed_timers_mut(queue).insert(Timer { next, ..timer });
                 return Ok(());
             }

@@ -84,6 +84,8 @@ pub struct Partition {
     epoch: u8,
     applied: Applied,
     time_of_day: TimeOfDay,
+    /// The sum of all steps of the time of day; `None` before the first.
+    net_step_ms: Option<i64>,
     /// The highest level that an entry has carried; `None` below [`Feature::PartitionLevel`].
     logged_level: Option<FormatLevel>,
     requests: Requests,
@@ -110,6 +112,7 @@ impl Partition {
             epoch: FIRST_EPOCH,
             applied: Applied::default(),
             time_of_day: TimeOfDay::default(),
+            net_step_ms: None,
             logged_level: None,
             requests: Requests::default(),
             slices: BTreeMap::new(),

@@ -47,7 +47,7 @@ impl Partition {
     ) -> Option<ReplayPage> {
         let state = self.option_state(queue)?;
         let replay = state.replays.get(&id).filter(|it| it.is_running())?;
-        Some(replay.page(&state.history, max))
+        Some(replay.page(&state.history, max, self.net_step_ms.is_some()))
     }
 
     /// The progress of a queue's replays.

@@ -27,11 +27,6 @@ impl TimeOfDay {
             .map_or(0, |(_, offset)| *offset)
     }
 
-    /// The highest difference that is kept.
-    pub fn highest_offset(&self) -> i64 {
-        self.0.values().copied().max().unwrap_or(0)
-    }
-
     /// Sets the difference from `now` on.
     pub fn set(&mut self, now: u64, offset: i64) {
         self.0.entry(0).or_insert(0);

@@ -20,8 +20,6 @@ use crate::slice::token_bucket::TokenBucket;
 
 /// Announces keyed timers. It stands where the number of priorities does otherwise, which is at most 3.
 const HAS_TIMERS: u8 = 64;
-/// Announces the history's step of the wall clocks, before that.
-const HAS_STEP: u8 = 65;
 
 /// See the module.
 #[derive(Debug, Default, Clone)]
@@ -108,10 +106,6 @@ impl OptionState {
     }
 
     pub fn write(&self, writer: &mut Writer) {
-        if let Some(step) = &self.history.step {
-            writer.byte(HAS_STEP);
-            step.write(writer);
-        }
         if self.timers.len() > 0 {
             writer.byte(HAS_TIMERS);
             self.timers.write(writer);
@@ -137,10 +131,6 @@ impl OptionState {
     }
 
     pub fn read(reader: &mut Reader<'_>, options: QueueOptions) -> Result<Self, DecodeError> {
-        let step = reader
-            .skips(HAS_STEP)
-            .then(|| Coded::read(reader, "clock step"))
-            .transpose()?;
         Ok(Self {
             options,
             timers: match reader.skips(HAS_TIMERS) {
@@ -151,7 +141,7 @@ impl OptionState {
                 Ok(Messages::Standard(Box::new(Standard::read_whole(reader)?)))
             })?,
             scheduled: ScheduledMessages::read(reader)?,
-            history: History::read(reader, step)?,
+            history: History::read(reader)?,
             replays: Coded::read(reader, "replays")?,
             bucket: match options.limits.rate {
                 Some(_) => Coded::read(reader, "token bucket")?,

@@ -88,11 +88,15 @@ impl Replay {
         history.after(self.cursor).take_while(move |it| *it <= end)
     }
 
-    pub fn page(&self, history: &History, max: usize) -> ReplayPage {
+    pub fn page(&self, history: &History, max: usize, has_stepped: bool) -> ReplayPage {
         let mut ahead = self.ahead(history);
         ReplayPage {
             order: self.order,
             after: self.cursor.name(),
+            stepped_times_ms: history
+                .stamps_after(self.cursor)
+                .take(if has_stepped { max } else { 0 })
+                .collect(),
             oldest_ms: history.oldest(),
             names: ahead.by_ref().take(max).map(PackedName::name).collect(),
             is_last: ahead.next().is_none(),

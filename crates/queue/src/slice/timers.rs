@@ -47,10 +47,8 @@ impl Slice {
         let by_log = expiries
             .chain(timeouts)
             .chain(state.scheduled.next_due(Clock::Log));
-        let trim = history_ms(state).zip(state.history.oldest_since());
-        let by_day = trim
-            .map(|(age, oldest)| oldest.saturating_add(age))
-            .into_iter();
+        let trim = history_ms(state).zip(state.history.oldest());
+        let by_day = trim.map(|(age, oldest)| oldest + age).into_iter();
         NextWork {
             timers: [
                 by_log.min(),

@@ -1,7 +1,7 @@
 //! Long delays, histories and keyed timers when the time of day jumps.
 
 use hikyaku_queue::{
-    AfterTick, Feature, FormatLevel, Operation, PutTimer, PutTimers, QueueKind, Reply, Tick,
+    AfterTick, Emit, Feature, FormatLevel, Operation, PutTimer, PutTimers, QueueKind, Reply, Tick,
     encode_step_head,
 };
 
@@ -63,6 +63,8 @@ fn only_an_outage_shortens_a_long_delay() {
         (&[Restart(-AHEAD), Restart(0)], 3 * HOUR),
         (&[Restart(hour)], 2 * HOUR),
         (&[Step(-AHEAD), Restart(hour)], 2 * HOUR),
+        (&[Step(-AHEAD), Restart(hour - AHEAD)], 2 * HOUR),
+        (&[Step(AHEAD), Step(0), Restart(hour)], 2 * HOUR),
     ] {
         let mut queue = queue_at(FormatLevel::LATEST);
         queue.send_messages(START, vec![with("delayed", 1, None, Some(3 * HOUR))]);
@@ -87,6 +89,7 @@ fn a_level_without_steps_keeps_its_due_times() {
 fn a_history_is_kept_for_its_time_across_a_step() {
     for changes in [
         &[Step(AHEAD)][..],
+        &[Step(-AHEAD)],
         &[Step(AHEAD), Step(0)],
         &[Restart(-AHEAD), Step(0)],
     ] {
@@ -104,6 +107,22 @@ fn a_history_is_kept_for_its_time_across_a_step() {
 }
 
 #[test]
+fn what_is_sent_between_a_step_and_its_correction_keeps_its_age() {
+    for step_ms in [AHEAD, -AHEAD] {
+        let mut queue = queue_at(FormatLevel::LATEST);
+        queue.send_messages(START, vec![message("before")]);
+        apply_changes(&mut queue, START + MINUTE, &[Step(step_ms)]);
+        queue.send_messages(START + 2 * MINUTE, vec![message("between")]);
+        apply_changes(&mut queue, START + 3 * MINUTE, &[Step(0)]);
+        let stamps = queue
+            .partition
+            .export_history(QUEUE)
+            .map(|(_, at_ms)| at_ms);
+        assert!(stamps.eq([START, START + 2 * MINUTE]), "{step_ms}");
+    }
+}
+
+#[test]
 fn a_long_step_back_has_future_ticks_computed_again() {
     let ahead = |step: u64| {
         let mut queue = queue_at(FormatLevel::LATEST);
@@ -113,7 +132,14 @@ fn a_long_step_back_has_future_ticks_computed_again() {
             last_tick_ms: Some(START + step),
             ..timer_at(key, START + step + MINUTE)
         };
-        let timers = vec![timer("disabled", false), timer("enabled", true)];
+        let timers = vec![
+            timer("disabled", false),
+            timer("enabled", true),
+            PutTimer {
+                next: None,
+                ..timer("finished", true)
+            },
+        ];
         queue.apply_to(
             START,
             QUEUE,
@@ -143,12 +169,22 @@ fn a_long_step_back_has_future_ticks_computed_again() {
         None
     );
     let due: Vec<_> = queue.partition.due_ticks(QUEUE, START + 1).collect();
-    assert_eq!((due.len(), due[0].last_tick_ms), (1, None));
+    assert_eq!((due.len(), due[0].last_tick_ms), (2, None));
     let next = Tick::at(START + MINUTE);
-    let reschedule = emit(vec![tick_of(&due[0], AfterTick::Reschedule { next })], 10);
+    let events = due
+        .iter()
+        .zip([Some(next), None])
+        .map(|(timer, next)| tick_of(timer, AfterTick::Reschedule { next }));
+    let Operation::Emit(reschedule) = emit(events.collect(), 10) else {
+        unreachable!("it is an Emit");
+    };
+    let reschedule = Operation::Emit(Emit {
+        is_current: true,
+        ..reschedule
+    });
     assert_eq!(
         queue.apply_to(START + 1, QUEUE, reschedule),
-        Reply::Emitted(vec![Ok(())])
+        Reply::Emitted(vec![Ok(()); 2])
     );
     assert_eq!(items(&queue, TARGET), []);
     assert!(queue.partition.next_ticks().eq([(next.at_ms, QUEUE)]));

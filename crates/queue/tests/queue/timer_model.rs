@@ -155,7 +155,7 @@ impl Model {
             AfterTick::Advance { fired_ms, next } => (fired_ms, next),
             AfterTick::Delete => (tick.at_ms, None),
             AfterTick::Reschedule { next } => {
-                timer.next = Some(next);
+                timer.next = next;
                 self.store(timer);
                 return Ok(());
             }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
+use hikyaku_admin_api::Permission;
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_cluster::{AuditRule, Node};
 use hikyaku_identity::KeySet;
@@ -12,6 +13,7 @@ use hikyaku_metadata::{
     Change, Feature, IdentityChange, IdentityError, IssuerRecord, IssuerSettings, KeySource,
     Precondition, Resource,
 };
+use hikyaku_sns::redaction::MASK;
 use serde_json::json;
 use sha2::{Digest, Sha256};
 use tonic::Status;
@@ -118,7 +120,10 @@ pub(crate) async fn list(
     node.read_barrier().await.map_err(unavailable)?;
     let (mut issuers, after) = (node.catalogue().issuers(), request.cursor.as_ref());
     issuers.retain(|issuer| Some(&issuer.name) > after && is_visible(call, issuer));
-    let items = issuers.iter().take(size + 1).map(|issuer| to_json(issuer));
+    let items = issuers
+        .iter()
+        .take(size + 1)
+        .map(|issuer| redacted(call, to_json(issuer)));
     let items: Vec<v1::Issuer> = items.collect();
     Ok(page(items, size, |last| last.name.clone()))
 }
@@ -183,7 +188,19 @@ pub(super) fn find(call: &Call<'_>, node: &Node, name: &str) -> Result<Arc<Issue
 async fn current(call: &mut Call<'_>, node: &Node, name: &str) -> Result<v1::Issuer, Status> {
     let record = find(call, node, name)?;
     call.version = Some(record.version());
-    Ok(with_status(node, &record).await)
+    let issuer = with_status(node, &record).await;
+    Ok(redacted(call, issuer))
+}
+
+/// Masks the query of the key set's URL, which may be a credential, unless the caller could have set it.
+fn redacted(call: &Call<'_>, mut issuer: v1::Issuer) -> v1::Issuer {
+    if !call.caller.role.grants(Permission::ManageCluster)
+        && let Some(url) = &mut issuer.jwks_url
+        && let Some(start) = url.find('?')
+    {
+        url.replace_range(start + 1.., MASK);
+    }
+    issuer
 }
 
 /// An issuer with the result of its latest fetch. Waits briefly for a first one, which stores the keys.

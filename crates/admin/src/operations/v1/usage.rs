@@ -6,7 +6,7 @@ use hikyaku_admin_api::Permission;
 use hikyaku_admin_api::v1::{self, Granularity, time};
 use hikyaku_cluster::{HOUR_MS, JournalError, Node, UsageError, UsageKey, UsageQuery, UsageRow};
 use hikyaku_metadata::{PlanHistory, QueueRole, TenantId};
-use hikyaku_sns::redaction::{MASK, redacted_subscription};
+use hikyaku_sns::redaction::redacted_subscription;
 use tonic::Status;
 
 use crate::operations::request::{
@@ -36,6 +36,11 @@ pub(crate) async fn list(
     let node = &call.service.node()?;
     let hours = hours(&request, cursor.as_ref(), node.clock().wall_ms())?;
     let by_queue = request.by_queue.unwrap_or(false);
+    let is_redacted = !call.caller.role.grants(Permission::ManageQueues);
+    let mut after = cursor.map(|it| it.last);
+    if is_redacted {
+        after.iter_mut().for_each(|(_, key)| skip_hidden_part(key));
+    }
     let query = UsageQuery {
         tenant: call.tenant_filter(node, request.tenant.as_deref()).await?,
         hours: hours.clone(),
@@ -45,14 +50,14 @@ pub(crate) async fn list(
             Granularity::Total => None,
         },
         by_queue,
-        after: cursor.map(|it| it.last),
+        after,
         limit: size + 1,
     };
     // For the current labels and plans.
     node.read_barrier().await.map_err(unavailable)?;
     check_tenant(node, &query).await?;
     let mut rows = node.usage(query).await.map_err(failed)?;
-    if !call.caller.role.grants(Permission::ManageQueues) {
+    if is_redacted {
         rows.iter_mut().for_each(|row| redact(&mut row.key));
     }
     let rows = page(rows, size, |row| {
@@ -70,6 +75,14 @@ pub(crate) async fn list(
 fn redact(key: &mut UsageKey) {
     if key.queue.starts_with(&QueueRole::Buffer.record_name("")) {
         key.queue = redacted_subscription(&key.queue);
+    }
+}
+
+/// Moves a cursor past all webhooks whose ids begin as its own, so that no page reveals how an id goes on.
+fn skip_hidden_part(key: &mut UsageKey) {
+    const SHOWN_CHARACTERS: usize = "webhook:00000000-0000".len();
+    if key.queue.starts_with(&QueueRole::Buffer.record_name("")) {
+        key.queue = format!("{:.SHOWN_CHARACTERS$}~", key.queue);
     }
 }
 
@@ -135,8 +148,7 @@ impl Cursor {
         let end = parts.next()?.parse::<u32>().ok()?.into();
         let start = parts.next()?.parse().ok()?;
         let tenant = TenantId::parse(parts.next()?).ok()?;
-        // A shortened id continues after all ids that begin with it.
-        let queue = parts.next()?.replace(MASK, "~");
+        let queue = parts.next()?.to_owned();
         let last = (start, UsageKey { tenant, queue });
         Some(Self { end, last })
     }
@@ -274,15 +286,14 @@ mod tests {
         let mut shown = last.clone();
         redact(&mut shown);
         assert_eq!(shown.queue, "webhook:00000000-0000-****");
-        let cursor = Cursor::parse(
-            &Cursor {
-                end: 2,
-                last: (1, shown),
-            }
-            .text(),
-        )
-        .unwrap();
-        assert!(last < cursor.last.1 && cursor.last.1 < next);
+        for mut cursor in [
+            shown,
+            webhook(0),
+            key("webhook:00000000-0000-7~".to_owned()),
+        ] {
+            skip_hidden_part(&mut cursor);
+            assert!(last < cursor && cursor < next, "{cursor:?}");
+        }
 
         let mut queue = key("a-b-c-d-e".to_owned());
         redact(&mut queue);

@@ -1,4 +1,4 @@
-//! Finds the rules and schedules whose target, in another tenant, allows the service but does not name the sender.
+//! Finds the rules, schedules and subscriptions whose target or dead-letter queue, in another tenant, allows the service but does not name the sender.
 //!
 //! The policies are evaluated here, so that the check also works before a cluster is upgraded.
 
@@ -12,7 +12,7 @@ use hikyaku_admin_api::v1;
 use hikyaku_aws::arn::{AccountId, Arn};
 use hikyaku_aws::policy::{ConditionContext, PolicyRequest, Principal, ResourcePolicy};
 use hikyaku_events::arn::rule_arn;
-use serde_json::json;
+use serde_json::{Value, json};
 use tonic::Code;
 
 use super::report::Report;
@@ -23,7 +23,7 @@ use crate::times::now_seconds;
 
 const CHECK: &str = "targets";
 
-/// A rule or schedule, and its target or dead-letter queue in another tenant.
+/// A rule, schedule or topic, and its target or dead-letter queue in another tenant.
 struct Route {
     service: &'static str,
     sender: String,
@@ -48,7 +48,11 @@ pub async fn check(connection: &mut Connection, report: &mut Report) {
 
 async fn examine(connection: &mut Connection, report: &mut Report) -> anyhow::Result<()> {
     let mut routes = schedules(connection).await?;
-    for tenant in tenants(connection).await? {
+    let topics = pages::all(connection, v1::ListAllTopics::default()).await?;
+    for topic in topics.iter().filter(|topic| topic.subscriptions > 0) {
+        routes.extend(dead_letter_queues(connection, topic).await?);
+    }
+    for tenant in tenants(connection, topics).await? {
         routes.extend(rules(connection, &tenant).await?);
     }
     let (before, mut targets) = (report.faults(), BTreeMap::new());
@@ -78,10 +82,12 @@ async fn examine(connection: &mut Connection, report: &mut Report) -> anyhow::Re
 }
 
 /// A tenant that exists only in the configuration has no record, and is known by its queues and topics.
-async fn tenants(connection: &mut Connection) -> anyhow::Result<BTreeSet<String>> {
+async fn tenants(
+    connection: &mut Connection,
+    topics: Vec<v1::Topic>,
+) -> anyhow::Result<BTreeSet<String>> {
     let records = pages::all(connection, v1::ListTenants::default()).await?;
     let queues = pages::all(connection, v1::ListQueues::default()).await?;
-    let topics = pages::all(connection, v1::ListAllTopics::default()).await?;
     let mut tenants: BTreeSet<_> = records.into_iter().map(|tenant| tenant.id).collect();
     tenants.extend(queues.into_iter().map(|queue| queue.tenant));
     tenants.extend(topics.into_iter().map(|topic| topic.tenant));
@@ -147,6 +153,36 @@ async fn rules(connection: &mut Connection, tenant: &str) -> anyhow::Result<Vec<
         }
     }
     Ok(routes)
+}
+
+async fn dead_letter_queues(
+    connection: &mut Connection,
+    topic: &v1::Topic,
+) -> anyhow::Result<Vec<Route>> {
+    let described = connection
+        .operate(
+            &topic.tenant,
+            &DescribeTopic {
+                name: topic.name.clone(),
+            },
+        )
+        .await;
+    let subscriptions = unless_absent(described)?.unwrap_or_default().subscriptions;
+    let routes = subscriptions.iter().filter_map(|subscription| {
+        let policy: Value =
+            serde_json::from_str(subscription.attributes.get("RedrivePolicy")?).ok()?;
+        let target = policy["deadLetterTargetArn"].as_str()?;
+        foreign(
+            target,
+            subscription.other_owner.as_ref().unwrap_or(&topic.tenant),
+        )?;
+        Some(Route {
+            service: hikyaku_sns::policy::SERVICE_PRINCIPAL,
+            sender: topic.arn.clone(),
+            target: target.to_owned(),
+        })
+    });
+    Ok(routes.collect())
 }
 
 /// The ARN of a destination, if another tenant owns it.

@@ -134,8 +134,8 @@ impl Statement {
         let meant = self.principals.iter().map(|it| (PRINCIPALS[*it].2)(who));
         match (self.inverts_principals(), meant.max().unwrap_or(Meant::No)) {
             (false, meant) => meant,
-            (true, Meant::No) => Meant::Yes,
-            (true, Meant::ByAccount | Meant::Yes) => Meant::No,
+            (true, Meant::No | Meant::ByAccount) => Meant::Yes,
+            (true, Meant::Yes) => Meant::No,
         }
     }
 
