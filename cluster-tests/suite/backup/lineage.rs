@@ -74,7 +74,8 @@ async fn what_a_restored_cluster_revoked_stays_revoked_after_a_prune() -> anyhow
     second
         .run_all(&[&format!("key delete {revoked}"), "queue set q Policy="])
         .await?;
-    back_up(&second, &location).await?;
+    // The next backup has the records of these changes too.
+    let changed = second.backup("create", &location).await?;
     second
         .run_all(&["tenant delete beta --yes", "queue delete q --yes"])
         .await?;
@@ -86,7 +87,7 @@ async fn what_a_restored_cluster_revoked_stays_revoked_after_a_prune() -> anyhow
     assert_eq!(keys(&third).await?, [replacement]);
     assert_eq!(state(&third, "beta").await?, "suspended");
     assert!(!has_policy(&third, "q").await?);
-    assert_eq!(pruned["deleted"], json!([unchanged["id"]]));
+    assert_eq!(pruned["deleted"], json!([unchanged["id"], changed["id"]]));
     Ok(())
 }
 

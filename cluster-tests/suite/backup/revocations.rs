@@ -237,3 +237,98 @@ async fn a_restore_warns_of_webhooks_and_keeps_its_backup_from_prune() -> Result
     );
     Ok(())
 }
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_revived_role_does_not_trust_the_issuer_that_took_the_name_meanwhile() -> Result<()> {
+    let (source, target) = tokio::try_join!(Node::start(1), Node::start(1))?;
+    let location = source.location();
+    source.run("tenant create acme").await?;
+    create_issuer(&source, "ci", "first").await?;
+    source
+        .run("iam-role create acme app --issuer ci --subject s --full-access")
+        .await?;
+    let restore = back_up(&source, &location).await?;
+    source
+        .run_all(&["tenant delete acme --yes", "issuer delete ci --yes"])
+        .await?;
+    create_issuer(&source, "ci", "second").await?;
+    back_up(&source, &location).await?;
+    for (node, flags) in [(&target, ""), (&source, "--tenant acme")] {
+        let report = node
+            .backup(&format!("{restore} {flags}"), &location)
+            .await?;
+        assert!(
+            report["warnings"].to_string().contains("without trusting"),
+            "{report}"
+        );
+        assert_eq!(
+            node.run("iam-role show acme app").await?["issuer"],
+            "ci (untrusted)"
+        );
+    }
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_doubtful_webhook_is_paused_by_a_repeated_restore_too() -> Result<()> {
+    let node = Node::start(1).await?;
+    let location = node.location();
+    node.run("topic create news").await?;
+    let url = subscribe_webhook(&node, "news").await?;
+    let restore = back_up(&node, &location).await?;
+    let shown = node.run("topic show news").await?;
+    let filter = Form::new("SetSubscriptionAttributes")
+        .with("SubscriptionArn", text(&shown["Subscriptions"][0], "Arn")?)
+        .with("AttributeName", "FilterPolicy")
+        .with("AttributeValue", r#"{"a":["b"]}"#);
+    node.server.connect().await?.query(filter).await?;
+    // The second restore finds what the first has left, as after an interruption.
+    for _ in 0..2 {
+        node.run("topic delete news --yes").await?;
+        let report = node.backup(&restore, &location).await?;
+        assert_eq!(report["paused_subscriptions"], 1, "{url}: {report}");
+    }
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_target_is_never_restored_with_an_input_that_cannot_be_decrypted() -> Result<()> {
+    let (mut source, drill, first, second) = tokio::try_join!(
+        Node::start(1),
+        Node::start(1),
+        Node::start(1),
+        Node::start(1)
+    )?;
+    source.server.kill()?;
+    source
+        .server
+        .place(source.server.folder().join("plaintext"));
+    source.server.argue(&["--encryption-on-bootstrap", "false"]);
+    source.server.restart().await?;
+    let location = source.location();
+    let put_target = "bus put-target default all inbox Input=1";
+    source
+        .run_all(&[
+            "queue create inbox",
+            r#"bus put-rule default all EventPattern={"source":["a"]}"#,
+            put_target,
+        ])
+        .await?;
+    let restore = back_up(&source, &location).await?;
+    let rule_after_restore = async |node: &Node| {
+        node.backup(&restore, &location).await?;
+        let rule = node.run("bus show default").await?["Rules"][0].take();
+        assert_eq!(rule["Targets"][0]["Attributes"]["Input"], "1");
+        anyhow::Ok(rule["Attributes"]["State"].clone())
+    };
+    assert!(rule_after_restore(&drill).await?.is_null());
+    back_up(&drill, &location).await?;
+    assert!(rule_after_restore(&first).await?.is_null());
+
+    source
+        .run_all(&["encryption enable --yes", put_target])
+        .await?;
+    back_up(&source, &location).await?;
+    assert_eq!(rule_after_restore(&second).await?, "DISABLED");
+    Ok(())
+}

@@ -1,6 +1,7 @@
 //! Plans the commands that repeat the changes of grants which the metadata lost in a forced recovery or a restore of disk images.
 //!
-//! Nothing is switched on or created again, because the copy that knows of it may have missed its revocation. Tenants and
+//! Nothing is switched on or created again, because the copy that knows of it may have missed its revocation. Other changes
+//! are repeated as they were last known, since it cannot be told whether they allow more or less. Tenants and
 //! access keys are suspended or disabled instead of deleted, because undoing a deletion may be the purpose of the rollback.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -38,9 +39,11 @@ struct Rollback<'a> {
 /// The commands that take away what `now` grants and `before` had revoked, each with a description.
 pub fn plan_revocations(before: &Records, now: &Records) -> Vec<(String, Command)> {
     let is_lost = |record: &&GrantRecord| {
-        now.grants
-            .get(&record.key)
-            .is_none_or(|kept| !kept.version.covers(&record.version))
+        match now.grants.get(&record.key) {
+            Some(kept) => !kept.version.covers(&record.version),
+            // The cluster may have dropped it on purpose.
+            None => record.version.changed_at_ms() > now.forgotten_until_ms(record.key.owner),
+        }
     };
     let mut lost: BTreeMap<GrantKey, &GrantRecord> = before
         .grants
@@ -89,8 +92,11 @@ pub fn plan_revocations(before: &Records, now: &Records) -> Vec<(String, Command
         if grant.kind() == GrantKind::Tenant && !changes.is_empty() {
             deleted_tenants.insert(key.owner);
         }
-        commands
-            .extend(command(&grant, record, changes).map(|command| (grant.to_string(), command)));
+        commands.extend(
+            rollback
+                .command(&grant, record, changes)
+                .map(|command| (grant.to_string(), command)),
+        );
     }
     for record in lost
         .into_values()
@@ -99,43 +105,63 @@ pub fn plan_revocations(before: &Records, now: &Records) -> Vec<(String, Command
         let (record, changes) = (record.clone(), Vec::new());
         commands.push((
             "a former grant".to_owned(),
-            MergeGrant { record, changes }.into(),
+            MergeGrant {
+                record,
+                changes,
+                planned_for: None,
+            }
+            .into(),
         ));
     }
     commands
 }
 
-/// Without a record, the changes are those of switches, which every format level has a command for.
-fn command(
-    grant: &Grant,
-    record: Option<&GrantRecord>,
-    mut changes: Vec<GrantChange>,
-) -> Option<Command> {
-    let Some(mut record) = record.cloned() else {
-        return match changes.pop()? {
-            GrantChange::Tenant(command) => Some(command.into()),
-            GrantChange::KeyState(command) => Some(command.into()),
-            _ => None,
-        };
-    };
-    let is_removed = changes.iter().any(|change| {
-        matches!(
-            change,
-            GrantChange::Subscription(ChangeSubscription {
-                change: SubscriptionChange::Remove,
-                ..
-            })
-        )
-    });
-    if is_removed {
-        record.standing = Standing::Revoked;
-    } else if record.standing != Standing::Revoked || grant.kind() == GrantKind::AccessKey {
-        record.standing = Standing::Held;
-    }
-    Some(MergeGrant { record, changes }.into())
-}
-
 impl Rollback<'_> {
+    /// Without a record, the changes are those of switches, which every format level has a command for.
+    fn command(
+        &self,
+        grant: &Grant,
+        record: Option<&GrantRecord>,
+        mut changes: Vec<GrantChange>,
+    ) -> Option<Command> {
+        let Some(mut record) = record.cloned() else {
+            return match changes.pop()? {
+                GrantChange::Tenant(command) => Some(command.into()),
+                GrantChange::KeyState(command) => Some(command.into()),
+                _ => None,
+            };
+        };
+        let is_removed = changes.iter().any(|change| {
+            matches!(
+                change,
+                GrantChange::Subscription(ChangeSubscription {
+                    change: SubscriptionChange::Remove,
+                    ..
+                })
+            )
+        });
+        if is_removed {
+            record.standing = Standing::Revoked;
+        } else if record.standing != Standing::Revoked || grant.kind() == GrantKind::AccessKey {
+            record.standing = Standing::Held;
+        }
+        let planned_for = Some(
+            self.now
+                .grants
+                .get(&record.key)
+                .map(|kept| kept.version.clone())
+                .unwrap_or_default(),
+        );
+        Some(
+            MergeGrant {
+                record,
+                changes,
+                planned_for,
+            }
+            .into(),
+        )
+    }
+
     /// What a grant needs, given the record that was lost and the grant as it was known; `None` if it stays as it is.
     fn changes(
         &self,
@@ -161,7 +187,11 @@ impl Rollback<'_> {
             _ if verdict.claim == 0 => return None,
             None => None,
             Some(terms) if terms == grant.terms() => return Some(Vec::new()),
-            Some(0) if grant.kind().is_switch() => return None,
+            Some(0) if grant.kind().is_switch() || grant.kind() == GrantKind::AccessKey => {
+                return None;
+            }
+            // A policy that allowed nothing gets only the new denials.
+            Some(_) if grant.allows_nothing() => known.cloned()?.disabled(),
             Some(terms) => known
                 .filter(|known| known.terms() == terms)
                 .cloned()

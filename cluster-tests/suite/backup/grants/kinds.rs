@@ -148,7 +148,7 @@ impl Entry {
             }
             GrantKind::AccessKey | GrantKind::KeyState => {
                 find(&lists.keys, "access_key_id")["state"] == "active"
-                    && node.run(&format!("key show {name}")).await?["expires_at"].is_null()
+                    && node.run(&format!("key show {name}")).await?["expires_at_ms"].is_null()
             }
             GrantKind::Token => !find(&lists.tokens, "name").is_null(),
             GrantKind::Issuer => find(&lists.issuers, "name")["audiences"] == json!(["hikyaku"]),

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use chrono::NaiveDateTime;
 use hikyaku_metadata::{
-    Grant, GrantKey, GrantKind, GrantRecord, Parent, ProvenanceRecord, QueueRecord, QueueRole,
-    Records, TenantId, TenantRecord,
+    Grant, GrantKey, GrantKind, GrantRecord, IssuerRecord, Parent, ProvenanceRecord, QueueRecord,
+    QueueRole, Records, TenantId, TenantRecord,
 };
 
 /// What the backups of one cluster show.
@@ -28,6 +28,10 @@ pub(super) struct ClusterHistory {
     /// Each grant that the last backup with its parent has, and when that ended.
     pub held: BTreeMap<GrantKey, (Grant, u64)>,
     pub records: BTreeMap<GrantKey, Arc<GrantRecord>>,
+    /// When the last backup with each of those ended.
+    pub records_seen_at_ms: BTreeMap<GrantKey, u64>,
+    /// The issuer that each held role had then, if it had one.
+    pub trusted: BTreeMap<GrantKey, Arc<IssuerRecord>>,
     pub provenance: BTreeMap<String, Arc<ProvenanceRecord>>,
     /// The parents whose grants are all known, and when the backup with them ended.
     pub listed: BTreeMap<ParentIdentity, u64>,
@@ -82,6 +86,14 @@ pub(super) fn is_listed(kind: GrantKind) -> bool {
         GrantKind::Token | GrantKind::Issuer | GrantKind::IamRole => true,
         GrantKind::Subscription | GrantKind::Rule | GrantKind::RuleTarget => true,
     }
+}
+
+/// The issuer of each role that has one.
+fn trusted_issuers(records: &Records) -> impl Iterator<Item = (GrantKey, Arc<IssuerRecord>)> {
+    records.iam_roles.by_key().values().filter_map(|role| {
+        let issuer = records.issuers.by_key().get(&role.settings.issuer)?;
+        Some((Grant::IamRole(role.clone()).key(), issuer.clone()))
+    })
 }
 
 fn is_container(queue: &QueueRecord) -> bool {
@@ -140,6 +152,7 @@ impl ClusterHistory {
                 .is_none_or(|later| !later.version.covers(&record.version))
             {
                 self.records.insert(record.key, record.clone());
+                self.records_seen_at_ms.insert(record.key, finished_at_ms);
                 news = news.max(News::Records);
             }
         }
@@ -172,6 +185,8 @@ impl ClusterHistory {
             .filter(|grant| is_listed(grant.kind()) && is_new(grant.parent()));
         self.held
             .extend(grants.map(|grant| (grant.key(), (grant, finished_at_ms))));
+        self.trusted
+            .extend(trusted_issuers(records).filter(|(key, _)| is_new(Parent::Tenant(key.owner))));
         let provenance = records.provenance.by_key().iter();
         let provenance = provenance.filter(|(_, record)| {
             is_new(Parent::Tenant(record.owner().unwrap_or(TenantId::SYSTEM)))
@@ -225,6 +240,10 @@ impl ClusterHistory {
             self.held
                 .extend(grants.filter(|(key, _)| latest.contains_key(key)));
         }
+        self.records_seen_at_ms
+            .extend(latest.keys().map(|key| (*key, u64::MAX)));
+        self.trusted
+            .extend(trusted_issuers(records).filter(|(key, _)| latest.contains_key(key)));
         self.records.extend(latest);
     }
 

@@ -73,7 +73,7 @@ pub(super) fn judge(
     let (key, kind, own) = (grant.key(), grant.kind(), clusters[0]);
     let mut witnesses: Vec<_> = clusters
         .iter()
-        .filter_map(|cluster| cluster.witness(grant, key, &has_removed))
+        .filter_map(|cluster| cluster.witness(grant, key, cluster.id == own.id, &has_removed))
         .collect();
     let is_off = |witness: &Witness<'_>| kind.is_switch() && witness.claim.terms != Some(0);
     if witnesses
@@ -121,6 +121,11 @@ pub(super) fn judge(
     })
 }
 
+/// Whether it is a target in version 2 of its stored form, which needs a data key of its tenant.
+pub(super) fn has_encrypted_input(grant: &Grant) -> bool {
+    matches!(grant, Grant::RuleTarget(rule, id) if rule.targets[id].starts_with("2:"))
+}
+
 fn version_of(Origin { cluster, revision }: Origin) -> GrantVersion {
     GrantVersion::of_revisions([(cluster, revision)])
 }
@@ -130,6 +135,7 @@ impl ClusterHistory {
         &self,
         grant: &Grant,
         key: GrantKey,
+        is_own: bool,
         has_removed: impl Fn(&Self) -> bool,
     ) -> Option<Witness<'_>> {
         let (held, seen_at_ms) = self
@@ -164,7 +170,21 @@ impl ClusterHistory {
             .records
             .get(&key)
             .and_then(|record| Claim::of_record(record, terms));
+        // A restore encrypts inputs. Anyone else who had done so would have left a record.
+        if !is_own
+            && exact.is_none()
+            && held.is_some_and(has_encrypted_input)
+            && !has_encrypted_input(grant)
+        {
+            return None;
+        }
+        let seen_at_ms = seen_at_ms.max(self.records_seen_at_ms.get(&key).copied());
         let mut claim = match (exact, self.forgotten_after(grant, seen_at_ms)) {
+            (Some(claim), Some(until_ms)) if claim.terms.is_some() => Claim {
+                terms: Some(UNKNOWN_TERMS),
+                version: claim.version.merged(&GrantVersion::at(self.id, until_ms)),
+                ..claim
+            },
             (Some(claim), _) => claim,
             (None, _) if held.is_none() => {
                 has_removed(self).then(|| self.claim_at(None, self.finished_at_ms))?
@@ -239,5 +259,51 @@ impl ClusterHistory {
             |until_ms: &u64| created_at_ms.saturating_sub(CLOCK_TOLERANCE_MS) <= *until_ms;
         self.provenance.contains_key(&origin.key)
             || (origin.creator == self.id && self.listed.get(&owner).is_some_and(is_created))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use hikyaku_metadata::{TokenDigest, TokenRecord, TokenRole};
+
+    use super::*;
+
+    #[test]
+    fn a_record_in_a_backup_proves_nothing_once_later_ones_were_dropped() {
+        let grant = Grant::Token(Arc::new(TokenRecord {
+            name: "portal".to_owned(),
+            role: TokenRole::Admin,
+            digest: TokenDigest([0; 32]),
+            created_at_ms: 0,
+            expires_at_ms: None,
+            revision: 1,
+        }));
+        let record = |key, at_ms| {
+            let (version, standing) = (GrantVersion::at(0, at_ms), Standing::Held);
+            (
+                key,
+                Arc::new(GrantRecord {
+                    key,
+                    version,
+                    base: 0,
+                    standing,
+                    revision: 1,
+                }),
+            )
+        };
+        for (dropped_until_ms, is_doubtful) in [(15, false), (25, true)] {
+            let mut cluster = ClusterHistory::default();
+            cluster.held.insert(grant.key(), (grant.clone(), 20));
+            cluster.records.extend([
+                record(grant.key(), 10),
+                record(GrantKey::of_forgotten(grant.owner()), dropped_until_ms),
+            ]);
+            assert_eq!(
+                judge(&grant, &[&cluster], |_| false).unwrap().is_doubtful,
+                is_doubtful
+            );
+        }
     }
 }

@@ -19,12 +19,16 @@ impl Rulings {
     /// Notes the ruling on a grant, which has the ids of the backup. `own` is the backup's cluster.
     pub(super) fn add(&mut self, grant: &Grant, ruling: &Ruling, own: u128) {
         let (kind, cluster) = (grant.kind(), ruling.cluster);
-        // Most queues have never had a policy.
-        if kind != GrantKind::Policy
-            || ruling.terms != Some(0)
-            || ruling.is_doubtful
-            || ruling.record.version.is_recorded()
-        {
+        let is_passed_on = match kind {
+            // Most queues have never had one.
+            GrantKind::Policy => {
+                ruling.terms != Some(0) || ruling.is_doubtful || ruling.record.version.is_recorded()
+            }
+            // Its pause comes last, so a repeated restore must find the same doubt.
+            GrantKind::Subscription => !ruling.is_doubtful,
+            _ => true,
+        };
+        if is_passed_on {
             self.records
                 .insert(ruling.record.key, (ruling.record.clone(), ruling.terms));
         }
@@ -42,7 +46,7 @@ impl Rulings {
                 format!("is not restored, because it was deleted in cluster {cluster:032x}")
             }
             _ if ruling.is_doubtful => format!(
-                "{}, because its last change in cluster {cluster:032x} is in no backup or conflicts with another cluster's; check it",
+                "{}, because its last change in cluster {cluster:032x} cannot be restored, or conflicts with another cluster's; check it",
                 disabled_text(grant)
             ),
             (GrantKind::TenantState, Some(1..)) if is_changed => {

@@ -11,7 +11,7 @@ use hikyaku_metadata::{
 use hikyaku_queue::QueueId;
 
 use super::cluster_history::{ClusterHistory, ParentIdentity, is_listed};
-use super::evidence::{Ruling, judge};
+use super::evidence::{Ruling, has_encrypted_input, judge};
 use super::history::{History, cluster_number};
 use super::relatives::Relatives;
 use super::replacement::replace;
@@ -141,6 +141,7 @@ impl Access {
         for grant in clusters.candidates(saved) {
             access.update_grant(&grant, saved, &clusters);
         }
+        access.distrust_namesakes(saved, &clusters);
         for (id, (cluster, error)) in &history.unreadable {
             let is_ancestor = |tenant: &TenantAccess| tenant.lineage.clusters.contains_key(cluster);
             if history.positions[id] > position || access.tenants.values().any(is_ancestor) {
@@ -176,9 +177,14 @@ impl Access {
         let ruling = judge(grant, &counted, has_removed);
         self.provenance
             .extend(origin.map(|(origin, _)| (origin.key.clone(), origin)));
-        let Some(ruling) = ruling else {
+        let Some(mut ruling) = ruling else {
             return;
         };
+        if ruling.terms.is_some_and(|terms| terms != grant.terms())
+            && lacks_data_key(saved, &ruling, &counted)
+        {
+            (ruling.grant, ruling.is_doubtful) = (grant.clone(), true);
+        }
         self.rulings.add(grant, &ruling, own.id);
         self.note_in_lineage(grant, &ruling, &counted);
         if let (Grant::Policy(queue), false) = (
@@ -188,6 +194,27 @@ impl Access {
             self.policies.insert(queue.descriptor.id);
         }
         replace(saved, grant, &ruling);
+    }
+
+    /// A role that was deleted with its tenant has not seen that another issuer has taken the name of its own.
+    fn distrust_namesakes(&mut self, saved: &mut Records, clusters: &Clusters<'_>) {
+        for role in saved.iam_roles.by_key().clone().into_values() {
+            let Some(issuer) = saved.issuers.get(&role.settings.issuer) else {
+                continue;
+            };
+            let grant = Grant::IamRole(role);
+            let counted = clusters
+                .counted(grant.owner())
+                .into_iter()
+                .chain([clusters.own]);
+            let mut trusted = counted.filter_map(|cluster| cluster.trusted.get(&grant.key()));
+            if !trusted.any(|trusted| trusted.is_same_as(issuer)) {
+                self.rulings.warn(&grant, "is restored without trusting its issuer, whose name now belongs to another; check it");
+                if let Some(Grant::IamRole(role)) = grant.disabled() {
+                    saved.apply(RecordChange::IamRole(Update::Put(role)));
+                }
+            }
+        }
     }
 
     fn note_in_lineage(&mut self, grant: &Grant, ruling: &Ruling, clusters: &[&ClusterHistory]) {
@@ -247,6 +274,30 @@ impl Access {
         access.wrappings.copies = copies.chain([saved]).cloned().collect();
         record
     }
+}
+
+/// Whether the input of a later target may be encrypted with a key that the restored tenant does not get.
+fn lacks_data_key(saved: &Records, ruling: &Ruling, clusters: &[&ClusterHistory]) -> bool {
+    let owner = ruling.grant.owner();
+    let is_restored = |id: &u64| {
+        saved
+            .tenants
+            .get(&owner)
+            .is_some_and(|record| record.ring.keys.contains_key(id))
+    };
+    let holders = clusters
+        .iter()
+        .filter(|cluster| cluster.id == ruling.cluster);
+    let mut tenants = holders.flat_map(|cluster| {
+        cluster
+            .living
+            .get(&owner)
+            .into_iter()
+            .chain(cluster.current.get(&owner))
+    });
+    has_encrypted_input(&ruling.grant)
+        && !tenants
+            .any(|record| !record.ring.is_empty() && record.ring.keys.keys().all(is_restored))
 }
 
 /// Queues of unrelated clusters may have the same name and time of creation.

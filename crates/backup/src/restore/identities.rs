@@ -83,7 +83,7 @@ impl Plan {
     ) {
         let mut issuer = saved.clone();
         match namesake {
-            Some(other) if !is_same_issuer(saved, other) => {
+            Some(other) if !saved.is_same_as(other) => {
                 self.warn(
                     &issuer,
                     "is left out, because its name belongs to one with another URL, keys or tenant",
@@ -184,12 +184,6 @@ impl Sides<'_> {
     fn has_trusted(&self, role: &IamRoleRecord, issuer: &IssuerRecord) -> bool {
         let trusted = self.saved.issuers.get(&issuer.name);
         let serves = |issuer: &IssuerRecord| issuer.serves(role.key.tenant);
-        serves(issuer)
-            && trusted.is_some_and(|saved| serves(saved) && is_same_issuer(saved, issuer))
+        serves(issuer) && trusted.is_some_and(|saved| serves(saved) && saved.is_same_as(issuer))
     }
-}
-
-/// Whether one is a copy of the other, or accepts the same tokens.
-fn is_same_issuer(saved: &IssuerRecord, other: &IssuerRecord) -> bool {
-    saved.provenance_key() == other.provenance_key() || saved.trust() == other.trust()
 }

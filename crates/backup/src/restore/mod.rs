@@ -36,6 +36,9 @@ use reader::Reader;
 use records::RecordWriter;
 use summary::{Restored, Summary};
 
+/// The most warnings that are shown before the first change.
+const ANNOUNCED_MAX: usize = 1_000;
+
 /// How to restore.
 #[derive(Clone, Debug, Default)]
 pub struct RestoreOptions {
@@ -203,6 +206,11 @@ async fn run(
         transfer.counts.clear();
     }
 
+    // An interrupted run reports nothing, and the next one finds its changes made.
+    let announced = Vec::from_iter(plan.warnings.iter().take(ANNOUNCED_MAX).cloned());
+    announced
+        .iter()
+        .for_each(|warning| (repository.note)(&format!("warning: {warning}")));
     *has_begun = true;
     transfer.pace.step("records", 0, 0);
     let mut records = RecordWriter {
@@ -223,7 +231,10 @@ async fn run(
     }
     let opened = transfer.open_queues(&plan, options.pauses_http_subscriptions);
     opened.await.map_err(unfinished)?;
-    summary.of(&transfer)
+    Ok(Restored {
+        announced,
+        ..summary.of(&transfer)?
+    })
 }
 
 /// Another cluster may be that of a drill, beside a production that still posts the same messages.

@@ -52,6 +52,9 @@ pub struct Restored {
     pub left_out: LeftOut,
     /// Why it was left out, and what else the operator should know.
     pub warnings: Vec<String>,
+    /// Those of them that were shown before the first change.
+    #[serde(skip)]
+    pub announced: Vec<String>,
 }
 
 /// What was selected, but not restored.
@@ -142,6 +145,7 @@ impl Summary<'_> {
             complete: left_out == LeftOut::default(),
             left_out,
             warnings: self.warnings(transfer),
+            announced: Vec::new(),
         })
     }
 

@@ -113,7 +113,7 @@ impl Issuer {
     pub fn run(self) -> anyhow::Result<()> {
         let args = &self.args;
         match self.command {
-            Command::Create(issuer) => block_on(show(args, issuer.request()?)),
+            Command::Create(issuer) => block_on(create(args, issuer.request()?)),
             Command::List => block_on(list(args)),
             Command::Show { name } => block_on(show(args, v1::GetIssuer { name })),
             Command::Update(changes) => block_on(show(args, changes.request()?)),
@@ -216,6 +216,25 @@ async fn list(args: &ConnectionArgs) -> anyhow::Result<()> {
         ]);
     }
     args.output.print(&table, || json!(issuers))
+}
+
+async fn create(args: &ConnectionArgs, request: v1::PutIssuer) -> anyhow::Result<()> {
+    let name = request.name.clone();
+    show(args, request).await?;
+    let roles = v1::ListIamRoles {
+        issuer: Some(format!("{name} (untrusted)")),
+        ..v1::ListIamRoles::default()
+    };
+    let count = pages::all(&mut Connection::open(args).await?, roles)
+        .await?
+        .len();
+    if count > 0 {
+        note(&format!(
+            "warning: the IAM roles of a former issuer of this name ({count}) do not trust it; to adopt one, run \
+             `hikyaku iam-role update TENANT ROLE --issuer {name}`"
+        ));
+    }
+    Ok(())
 }
 
 async fn delete(args: &ConnectionArgs, name: String, yes: bool) -> anyhow::Result<()> {

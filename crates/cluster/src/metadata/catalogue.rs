@@ -387,8 +387,16 @@ impl Catalogue {
         self.lost().revocations.front().cloned()
     }
 
-    pub(super) fn revocation_done(&self) {
-        self.lost().revocations.pop_front();
+    pub(super) fn revocation_done(&self, is_rejected: bool) {
+        let mut lost = self.lost();
+        lost.revocations.pop_front();
+        lost.has_rejections |= is_rejected;
+    }
+
+    /// See [`LostHistory::plan_again`].
+    pub(super) fn plan_revocations_again(&self, is_allowed: bool) -> bool {
+        let state = self.read();
+        self.lost().plan_again(&state.records, is_allowed)
     }
 
     /// Applies a change that was read from a replica at `head`.

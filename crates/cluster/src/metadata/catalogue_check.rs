@@ -7,6 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hikyaku_metadata::{Reply, RestoreError};
 use tokio::time::{Instant, sleep, timeout_at};
 
 use super::cluster_view::ClusterView;
@@ -63,14 +64,31 @@ async fn is_current(view: &ClusterView) -> Result<bool, ControlUnavailable> {
         catalogue.invalidate();
         return Ok(false);
     }
-    while let Some((grant, command)) = catalogue.next_revocation() {
-        let reply = control.execute(command).await?;
-        tracing::warn!(
-            grant,
-            ?reply,
-            "repeating a revocation that the metadata lost"
-        );
-        catalogue.revocation_done();
-    }
+    repeat_revocations(view).await?;
     Ok(true)
+}
+
+/// A command is rejected if another process has changed its grant first, perhaps from an older copy.
+async fn repeat_revocations(view: &ClusterView) -> Result<(), ControlUnavailable> {
+    const PLANS_MAX: usize = 8;
+    for plans in 1..=PLANS_MAX {
+        while let Some((grant, command)) = view.catalogue.next_revocation() {
+            let reply = view.control.execute(command).await?;
+            tracing::warn!(
+                grant,
+                ?reply,
+                "repeating a revocation that the metadata lost"
+            );
+            let is_rejected = reply == Reply::RecordRestored(Err(RestoreError::ChangeRejected));
+            if is_rejected {
+                // Before the command is dropped, so that it is repeated if this fails.
+                view.control.barrier().await?;
+            }
+            view.catalogue.revocation_done(is_rejected);
+        }
+        if !view.catalogue.plan_revocations_again(plans < PLANS_MAX) {
+            break;
+        }
+    }
+    Ok(())
 }

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    Command, EnableEncryption, KeyRing, MergeKeyRing, QueueRecord, TenantRecord, plan_revocations,
+    Command, EnableEncryption, KeyRing, MergeKeyRing, QueueRecord, Records, TenantRecord,
+    plan_revocations,
 };
 use hikyaku_queue::QueueId;
 
@@ -17,6 +18,10 @@ pub struct LostHistory {
     pub queues: BTreeMap<QueueId, Arc<QueueRecord>>,
     /// Commands that repeat undone revocations and bring back data keys, until they are executed. Each has what it is about.
     pub revocations: VecDeque<(String, Command)>,
+    /// Whether the metadata has rejected one of those.
+    pub has_rejections: bool,
+    /// The copies that those were planned from.
+    copies: Vec<Records>,
 }
 
 impl LostHistory {
@@ -45,8 +50,26 @@ impl LostHistory {
                 tracing::warn!(%tenant, "the metadata lost a tenant and its access keys");
             }
         }
-        self.revocations
-            .extend(plan_revocations(&old.records, &new.records));
+        let revocations = plan_revocations(&old.records, &new.records);
+        self.copies
+            .extend((!revocations.is_empty()).then_some(old.records));
+        self.revocations.extend(revocations);
+    }
+
+    /// Follows the last command of a plan: makes another for the present records if one was rejected, or else frees the
+    /// copies. Returns whether there are commands.
+    pub fn plan_again(&mut self, now: &Records, is_allowed: bool) -> bool {
+        if std::mem::take(&mut self.has_rejections) && is_allowed {
+            self.revocations.extend(
+                self.copies
+                    .iter()
+                    .flat_map(|copy| plan_revocations(copy, now)),
+            );
+        }
+        if self.revocations.is_empty() {
+            self.copies = Vec::new();
+        }
+        !self.revocations.is_empty()
     }
 
     /// Drops the queues whose ids the metadata has reached again.

@@ -27,6 +27,20 @@ impl Grant {
         }
         Some(self)
     }
+
+    /// Whether it is a policy without an `Allow` statement.
+    pub(crate) fn allows_nothing(&self) -> bool {
+        let Self::Policy(queue) = self else {
+            return false;
+        };
+        let policy: Value = serde_json::from_str(&queue.settings.policy).unwrap_or_default();
+        let statements = policy["Statement"]
+            .as_array()
+            .map_or(std::slice::from_ref(&policy["Statement"]), Vec::as_slice);
+        statements
+            .iter()
+            .all(|statement| statement["Effect"] != "Allow")
+    }
 }
 
 /// A policy without its `Allow` statements; `None` if no statement is left.

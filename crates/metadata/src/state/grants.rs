@@ -23,7 +23,17 @@ impl ClusterState {
         for grant in after {
             let key = grant.key();
             let earlier_terms = before.remove(&key).map(|earlier| earlier.terms());
-            let has_returned = earlier_terms.is_none() && self.records.grants.get(&key).is_some();
+            // An outdated subscription is restored as paused, which is not among its terms. Its record keeps the doubt.
+            let is_outdated = |record: &GrantRecord| {
+                grant.kind() == GrantKind::Subscription
+                    && matches!(record.standing, Standing::Orphaned(terms) if terms != grant.terms())
+            };
+            let has_returned = earlier_terms.is_none()
+                && self
+                    .records
+                    .grants
+                    .get(&key)
+                    .is_some_and(|record| !is_outdated(record));
             if has_returned || earlier_terms.is_some_and(|terms| terms != grant.terms()) {
                 self.record_change(key, earlier_terms.unwrap_or(0), Standing::Held);
             }
@@ -32,7 +42,9 @@ impl ClusterState {
             // The record of its key says that it was removed.
             if grant.kind() != GrantKind::KeyState && self.records.has_parent(grant.parent()) {
                 self.record_change(key, grant.terms(), Standing::Revoked);
-            } else if let Some(record) = self.records.grants.get(&key) {
+            } else if let Some(record) = self.records.grants.get(&key)
+                && !matches!(record.standing, Standing::Orphaned(_))
+            {
                 let standing = Standing::Orphaned(grant.terms());
                 self.put_grant_record(GrantRecord {
                     standing,

@@ -13,6 +13,7 @@ mod events;
 mod fixtures;
 mod flow_control;
 mod formats;
+mod grants;
 mod harness;
 mod identities;
 mod model;

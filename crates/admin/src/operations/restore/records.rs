@@ -178,7 +178,15 @@ async fn restore_one(
         }
         RecordChange::Grant(Update::Put(record)) => {
             let (record, changes) = (Arc::unwrap_or_clone(record), Vec::new());
-            outcome(control.execute(MergeGrant { record, changes }).await?)
+            outcome(
+                control
+                    .execute(MergeGrant {
+                        record,
+                        changes,
+                        planned_for: None,
+                    })
+                    .await?,
+            )
         }
         RecordChange::Cluster(_)
         | RecordChange::Grant(Update::Remove(_))
@@ -198,13 +206,22 @@ async fn restore_one(
     })
 }
 
-/// Encrypts the inputs that a backup has in plaintext, as a restore does with messages.
+/// Encrypts the inputs that a backup has in plaintext, as a restore does with messages. One that cannot be decrypted is
+/// emptied, so that only its target fails, and nothing waits for its key.
 async fn encrypt_inputs(node: &Node, rule: &mut RuleRecord) -> Result<(), KeyError> {
     for text in rule.targets.values_mut() {
-        if let Some(mut stored) = StoredTarget::decode(text)
-            && let Some(plaintext) = stored.plaintext_input()
-            && let Some(ciphertext) = node.seal_target_input(rule.tenant, &plaintext).await?
-        {
+        let Some(mut stored) = StoredTarget::decode(text) else {
+            continue;
+        };
+        let replacement = match (stored.plaintext_input(), stored.encrypted_input.take()) {
+            (Some(plaintext), _) => node.seal_target_input(rule.tenant, &plaintext).await?,
+            (None, Some(ciphertext)) => match node.open(ciphertext.into()).await {
+                Err(outage @ KeyError::Unreachable(_)) => return Err(outage),
+                opened => opened.is_err().then(Vec::new),
+            },
+            (None, None) => None,
+        };
+        if let Some(ciphertext) = replacement {
             stored.set_encrypted_input(ciphertext);
             *text = stored.encode();
         }

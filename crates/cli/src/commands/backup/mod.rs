@@ -307,7 +307,9 @@ impl Restore {
         .await;
         drop(report);
         let restored = restored?;
-        view::warn(&restored.warnings);
+        let mut warnings = restored.warnings.clone();
+        warnings.retain(|warning| !restored.announced.contains(warning));
+        view::warn(&warnings);
         if restored.unreadable > 0 {
             note(&format!(
                 "warning: {} unreadable messages were left out",

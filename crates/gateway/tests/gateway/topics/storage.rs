@@ -206,6 +206,15 @@ async fn a_dead_letter_queue_takes_what_a_full_tenant_cannot_inherit() {
     tenants.0.set_limit(ALICE, Limit::StoredBytes, None).await;
     tenants.store(BOB, LIMIT).await;
     let (topic, subscription) = tenants.connect(ALICE, "t", BOB).await;
+    let policy = json!({ "Statement": [{
+        "Effect": "Allow", "Principal": { "Service": "sns.amazonaws.com" }, "Action": "sqs:SendMessage",
+        "Condition": { "ArnEquals": { "aws:SourceArn": topic } },
+    }] });
+    let members = json!({ "QueueUrl": "inbox", "Attributes": { "Policy": policy.to_string() } });
+    tenants
+        .0
+        .operate(ALICE, "SetQueueAttributes", members)
+        .await;
     let redrive = json!({ "deadLetterTargetArn": arn_of(ALICE, "inbox") });
     tenants
         .0

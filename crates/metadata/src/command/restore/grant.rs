@@ -12,7 +12,7 @@ use crate::command::tenant::restrict_access_key::RestrictAccessKey;
 use crate::command::tenant::set_tenant_state::SetTenantState;
 use crate::command::tenant::tokens::DeleteToken;
 use crate::command::topic::change_subscription::ChangeSubscription;
-use crate::record::grant::{GrantRecord, Standing};
+use crate::record::grant::{GrantRecord, GrantVersion, Standing};
 use crate::state::ClusterState;
 
 /// Stores a record, and repeats the changes that it stands for. It does nothing if the cluster has seen them, so it
@@ -23,6 +23,8 @@ pub struct MergeGrant {
     pub record: GrantRecord,
     /// What brings the grant in line with it.
     pub changes: Vec<GrantChange>,
+    /// The version of the grant that those were planned for. With another one the command is rejected.
+    pub planned_for: Option<GrantVersion>,
 }
 
 /// A command that changes a grant.
@@ -51,6 +53,7 @@ impl MergeGrant {
         let Self {
             mut record,
             changes,
+            planned_for,
         } = self;
         let known = state.records.grants.get(&record.key).cloned();
         let is_held = record.standing == Standing::Held;
@@ -67,6 +70,13 @@ impl MergeGrant {
         };
         if is_irrelevant {
             return Ok(());
+        }
+        let current = known
+            .as_ref()
+            .map(|known| known.version.clone())
+            .unwrap_or_default();
+        if planned_for.is_some_and(|planned_for| planned_for != current) {
+            return Err(RestoreError::ChangeRejected);
         }
         let rejected = changes
             .into_iter()
@@ -108,7 +118,7 @@ impl GrantChange {
     }
 }
 
-fields! { MergeGrant { record, changes } }
+fields! { MergeGrant { record, changes, planned_for } }
 
 variants!(GrantChange, "change of a grant", {
     1 => Tenant(command),
