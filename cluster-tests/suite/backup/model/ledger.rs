@@ -43,11 +43,30 @@ struct Latest {
 }
 
 impl Ledger {
-    /// `deleted` has the tenants that its cluster has deleted since its previous backup.
-    pub fn add(&mut self, backup: Backup, deleted: &[String]) {
-        for (name, latest) in &mut self.latest {
-            latest.is_deleted |= deleted.contains(name);
+    /// Learns the last states of deleted tenants from their cluster. Their new keys were in no backup.
+    pub fn add_deleted(&mut self, deleted: &Tenants) {
+        for (name, last) in deleted {
+            if let Some(Latest {
+                tenant, is_deleted, ..
+            }) = self.latest.get_mut(name)
+            {
+                let mut last = last.clone();
+                last.keys.retain(|key, _| tenant.keys.contains_key(key));
+                (*tenant, *is_deleted) = (last, true);
+            }
         }
+    }
+
+    /// Whether the latest backup with a tenant has its policy.
+    pub fn is_shared(&self, name: &str) -> bool {
+        self.latest
+            .get(name)
+            .is_some_and(|latest| latest.tenant.is_shared)
+    }
+
+    /// `deleted` has the tenants that its cluster has deleted since its previous backup.
+    pub fn add(&mut self, backup: Backup, deleted: &Tenants) {
+        self.add_deleted(deleted);
         for (name, tenant) in &backup.tenants {
             let latest = Latest {
                 tenant: tenant.clone(),

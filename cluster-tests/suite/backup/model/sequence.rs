@@ -63,7 +63,7 @@ pub struct Sequence {
     production: Node,
     /// The tenants in production, and those that it has deleted since its latest backup.
     tenants: Tenants,
-    deleted: Vec<String>,
+    deleted: Tenants,
     /// All that were ever created.
     keys: Vec<AccessKey>,
     /// Makes names and bodies unique.
@@ -79,7 +79,7 @@ impl Sequence {
             ledger: Ledger::default(),
             production: cluster::start(0).await?,
             tenants: Tenants::new(),
-            deleted: Vec::new(),
+            deleted: Tenants::new(),
             keys: Vec::new(),
             step: 0,
         };
@@ -181,9 +181,12 @@ impl Sequence {
     }
 
     async fn delete_tenant(&mut self, name: String) -> Result<()> {
+        // Whether a policy returns that is in no later backup depends on the earlier ones.
+        if self.tenants[&name].is_shared && !self.ledger.is_shared(&name) {
+            self.back_up().await?;
+        }
         let deleted = self.command(&format!("tenant delete {name} --yes")).await?;
-        self.tenants.remove(&name);
-        self.deleted.push(name);
+        self.deleted.extend(self.tenants.remove_entry(&name));
         let show = format!("tenant show {}", text(&deleted, "tenant")?);
         let is_deleted = async || Ok(self.production.run(&show).await?["state"] == "deleted");
         until("the deletion", is_deleted).await
@@ -277,14 +280,16 @@ impl Sequence {
             .tenants
             .keys()
             .filter(|name| !self.tenants.contains_key(*name));
-        let readable =
-            absent.filter_map(|name| Some((name, self.ledger.restored_tenant(backup, name)?)));
+        let mut known = self.ledger.clone();
+        known.add_deleted(&self.deleted);
+        let readable = absent.filter_map(|name| Some((name, known.restored_tenant(backup, name)?)));
         let Some((name, tenant)) = readable.choose(&mut self.rng) else {
             return Ok(());
         };
         let report = self
             .backup_command(&format!("restore --backup {} --tenant {name}", backup.id))
             .await?;
+        self.deleted.remove(name);
         self.tenants.insert(name.clone(), tenant);
         cluster::check(&self.production, &self.tenants, &self.keys)
             .await

@@ -82,7 +82,7 @@ pub fn a_step_is_accepted_and_corrected(seed: u64) -> Outcome {
         delayed.watch(&mut cluster);
     }
 
-    histories.replay(&mut cluster, leader);
+    histories.expect_whole(&mut cluster);
     delayed.expect_when_due(&mut cluster);
     let client = cluster.client(router);
     cluster.call(router, async move |_, _| {

@@ -31,6 +31,22 @@ impl Histories {
         })
     }
 
+    /// Replays both, whichever nodes lead.
+    pub fn expect_whole(self, cluster: &mut Driver) {
+        let (Self(history, archive), router) = (self, cluster.site.topology.router());
+        let mut client = cluster.client(router);
+        cluster.call(router, async move |_, _| {
+            let (url, all) = (
+                archive.subscribe(&mut client, "replayed.fifo").await,
+                (0, MESSAGES - 1),
+            );
+            history.start_replay(&mut client, all, RATE).await;
+            assert_eq!(history.expect_replayed(&mut client, all).await, MESSAGES);
+            consume(&mut client, &url, &Vec::from_iter(0..MESSAGES)).await;
+            Some(())
+        });
+    }
+
     /// Replays both while `leader` leads every partition. It loses power in the middle of the history's replay.
     pub fn replay(self, cluster: &mut Driver, leader: u64) {
         let (Self(history, archive), router) = (self, cluster.site.topology.router());

@@ -6,7 +6,6 @@ use std::sync::Arc;
 use crate::catalogue::record::plain_record;
 use crate::coded::{fields, variants, versioned};
 use crate::record::grant::digest_of;
-use crate::record::provenance::Inheritable;
 use crate::record::tenant_id::TenantId;
 
 /// The most issuers of a cluster. The metadata leader polls each.
@@ -95,11 +94,6 @@ impl IssuerRecord {
             modified_at_ms: now_ms,
             revision: 0,
         }
-    }
-
-    /// Whether one is a copy of the other, or accepts the same tokens.
-    pub fn is_same_as(&self, other: &Self) -> bool {
-        self.provenance_key() == other.provenance_key() || self.trust() == other.trust()
     }
 
     /// A digest of whose tokens it accepts, and for which tenants. A namesake with the same one counts as the same issuer.

@@ -48,6 +48,13 @@ impl ProvenanceRecord {
     }
 }
 
+impl IssuerRecord {
+    /// Whether one is a copy of the other, or accepts the same tokens.
+    pub fn is_same_as(&self, other: &Self) -> bool {
+        self.provenance_key() == other.provenance_key() || self.trust() == other.trust()
+    }
+}
+
 impl Inheritable for IssuerRecord {
     fn owner(&self) -> Option<TenantId> {
         self.settings.tenant

@@ -200,6 +200,13 @@ impl<'a> Tenant<'a> {
 
     /// Makes [`QUEUE`] of `owner` the dead-letter queue of a webhook.
     pub async fn set_dead_letter_queue(&self, webhook: &Webhook, owner: &Self) {
+        let principal = json!({ "Service": "sns.amazonaws.com", "AWS": self.id.to_string() });
+        let policy = allow(&principal, "sqs:SendMessage", &owner.arn("sqs", QUEUE));
+        let request = json!({ "QueueUrl": QUEUE, "Attributes": { "Policy": policy } });
+        owner
+            .sqs("SetQueueAttributes", &request)
+            .await
+            .expect("the policy is valid");
         let policy = json!({ "deadLetterTargetArn": owner.arn("sqs", QUEUE) });
         let form = Form::new("SetSubscriptionAttributes")
             .with("SubscriptionArn", &webhook.arn)
