@@ -67,9 +67,12 @@ impl Claim {
     }
 }
 
+/// Whether the first claim gives way to the second.
+type GivesWay<'a> = &'a dyn Fn(&Claim, &Claim) -> bool;
+
 /// Decides between claims, of which the first is preferred among equals. `None` without any.
 pub fn decide(kind: GrantKind, claims: &[Claim]) -> Option<Verdict> {
-    let rules: [&dyn Fn(&Claim, &Claim) -> bool; 3] = [
+    let rules: [GivesWay<'_>; 3] = [
         &|older, newer| newer.has_seen(older) && !older.has_seen(newer),
         &|older, newer| !older.is_off(kind) && older.seems_older_than(newer),
         &|older, newer| older.is_blank_copy && older.terms != newer.terms,
