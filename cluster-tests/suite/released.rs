@@ -332,7 +332,8 @@ async fn a_cluster_of_format_level_15_opens_whole() -> anyhow::Result<()> {
     waiting::healthy_at(&servers[0], 15).await?;
     check_features_up_to_level_13(&servers).await?;
     plans::check(&servers[0]).await?;
-    identities::check(&servers[2]).await
+    identities::check(&servers[2]).await?;
+    grants::check_warning(&servers[0]).await
 }
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]

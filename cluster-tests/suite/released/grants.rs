@@ -51,3 +51,25 @@ pub async fn check(server: &Server) -> anyhow::Result<()> {
     );
     Ok(())
 }
+
+/// Below level 16, a restore says that later backups may not show every revocation.
+pub async fn check_warning(server: &Server) -> anyhow::Result<()> {
+    let location = server
+        .folder()
+        .join("without-records")
+        .display()
+        .to_string();
+    let first = run(server, &format!("backup create {location}")).await?;
+    let id = first["id"].as_str().unwrap_or_default();
+    let restore =
+        format!("backup restore {location} --backup {id} --tenant shop --skip-existing --dry-run");
+    for is_expected in [false, true] {
+        let report = run(server, &restore).await?.to_string();
+        ensure!(
+            report.contains("no records of revocations") == is_expected,
+            "{report}"
+        );
+        run(server, &format!("backup create {location}")).await?;
+    }
+    Ok(())
+}

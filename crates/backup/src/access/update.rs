@@ -5,8 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    Grant, GrantKind, GrantRecord, Inheritable, Origin, Parent, ProvenanceRecord, RecordChange,
-    Records, Standing, TenantId, TenantRecord, Update,
+    Feature, Grant, GrantKind, GrantRecord, Inheritable, Origin, Parent, ProvenanceRecord,
+    RecordChange, Records, Standing, TenantId, TenantRecord, Update,
 };
 use hikyaku_queue::QueueId;
 
@@ -72,6 +72,18 @@ impl Access {
             saved,
             Some(cluster_number(&target.cluster)),
         );
+        let lacks_records =
+            |other: &Backup| other.manifest.format_level < Feature::GrantRecords.level().0;
+        if later
+            .iter()
+            .any(|other| other.id != backup.id && lacks_records(other))
+        {
+            access.warnings.push(
+                "later backups below format level 16 have no records of revocations, so check for access that was revoked \
+                 just before its tenant, topic or bus was deleted, or only in a restored cluster"
+                    .to_owned(),
+            );
+        }
         for (id, corruption) in corrupted {
             if position.map_or(backup, |at| &all[at]).may_precede(&id) {
                 access.warn(&id, &corruption.to_string());
