@@ -35,7 +35,7 @@ pub struct Issuer {
     /// When the metadata leader last fetched its keys. Null in lists.
     #[schema(format = DateTime)]
     pub fetched_at: Option<String>,
-    /// Why the latest fetch failed. Null in lists.
+    /// Why the latest fetch failed, or which of its keys is corrupted. Null in lists.
     pub fetch_error: Option<String>,
     /// When it was created.
     #[schema(format = DateTime)]

@@ -208,12 +208,21 @@ pub(super) async fn with_status(node: &Node, record: &IssuerRecord) -> v1::Issue
     let status = node.issuer_status(record).await;
     let latest = node.catalogue().issuer(&record.name);
     let same = latest.filter(|latest| latest.version() == record.version());
-    let mut issuer = to_json(same.as_deref().unwrap_or(record));
+    let record = same.as_deref().unwrap_or(record);
+    let mut issuer = to_json(record);
     if let Some(status) = status {
         issuer.fetched_at = status.fetched_at_ms.map(time::format);
-        issuer.fetch_error = status.error.or(issuer.fetch_error);
+        issuer.fetch_error = status.error.or_else(|| corrupted_key(record));
     }
     issuer
+}
+
+/// Names a key that the issuer serves, but that cannot be used.
+fn corrupted_key(record: &IssuerRecord) -> Option<String> {
+    let keys = KeySet::parse(record.keys.as_deref()?.as_bytes()).ok()?;
+    keys.check_intact()
+        .err()
+        .map(|error| format!("{error}; it is skipped"))
 }
 
 fn to_json(record: &IssuerRecord) -> v1::Issuer {
@@ -234,10 +243,7 @@ fn to_json(record: &IssuerRecord) -> v1::Issuer {
         managed_by: settings.managed_by.clone(),
         key_ids: key_ids.map(str::to_owned).collect(),
         fetched_at: None,
-        fetch_error: keys
-            .as_ref()
-            .and_then(|keys| keys.check_intact().err())
-            .map(|error| format!("{error}; it is skipped")),
+        fetch_error: None,
         created_at: time::format(record.created_at_ms),
     }
 }
