@@ -225,14 +225,17 @@ async fn create(args: &ConnectionArgs, request: v1::PutIssuer) -> anyhow::Result
         issuer: Some(format!("{name} (untrusted)")),
         ..v1::ListIamRoles::default()
     };
-    let count = pages::all(&mut Connection::open(args).await?, roles)
-        .await?
-        .len();
-    if count > 0 {
-        note(&format!(
+    let listed = async { pages::all(&mut Connection::open(args).await?, roles).await };
+    // The issuer exists now, so the command has succeeded either way.
+    match listed.await.map(|roles| roles.len()) {
+        Ok(0) => {}
+        Ok(count) => note(&format!(
             "warning: the IAM roles of a former issuer of this name ({count}) do not trust it; to adopt one, run \
              `hikyaku iam-role update TENANT ROLE --issuer {name}`"
-        ));
+        )),
+        Err(error) => note(&format!(
+            "warning: cannot check for IAM roles that do not trust it: {error:#}"
+        )),
     }
     Ok(())
 }

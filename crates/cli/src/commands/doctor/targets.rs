@@ -1,4 +1,5 @@
-//! Finds the rules, schedules and subscriptions whose target or dead-letter queue, in another tenant, allows the service but does not name the sender.
+//! Finds the rules, schedules and subscriptions whose target or dead-letter queue, in another tenant, allows the
+//! service but does not name the sender.
 //!
 //! The policies are evaluated here, so that the check also works before a cluster is upgraded.
 
@@ -35,14 +36,11 @@ type Access = (ResourcePolicy, BTreeMap<String, String>);
 
 /// Adds nothing if no rule or schedule sends to another tenant.
 pub async fn check(connection: &mut Connection, report: &mut Report) {
-    match examine(connection, report).await {
-        Err(error) if !Rejected::is(&error, Code::PermissionDenied) => {
-            report.warning(
-                CHECK,
-                format!("the targets of rules and schedules were not all checked: {error:#}"),
-            );
-        }
-        Ok(()) | Err(_) => {}
+    if let Err(error) = examine(connection, report).await {
+        report.warning(
+            CHECK,
+            format!("the targets of rules and schedules were not all checked: {error:#}"),
+        );
     }
 }
 
