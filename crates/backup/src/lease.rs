@@ -1,7 +1,7 @@
 //! Keeps `prune` from deleting objects that a running `create` relies on, and backups that are being restored.
 //!
 //! Each writes a file and then looks for the other's, so at least one sees the other. Ages are measured by the store's
-//! clock. A file that is not renewed expires, so a killed command blocks nothing for long.
+//! clock. A file that is not renewed expires, so a killed `create` or `prune` blocks nothing for long.
 
 use std::collections::BTreeSet;
 use std::time::Duration;

@@ -1,7 +1,8 @@
 //! Whether a topic may send to a queue.
 //!
 //! A queue with a policy has to allow the service principal. One without accepts a topic only if one tenant owns the
-//! queue, the topic and the subscription, and if the subscriber could have sent to the queue itself.
+//! queue, the topic and the subscription, and if the subscriber could have sent to the queue itself. A dead-letter queue
+//! of another tenant than the subscriber must also name the sender.
 
 use std::sync::Arc;
 

@@ -1,7 +1,7 @@
 //! The messages that were sent to a queue or published to a topic, kept for replays.
 //!
 //! It holds names only, as ranges. Stamps are times of day, rounded up and never falling; the exact time and the message
-//! group are read from the body.
+//! group are read from the body. A step of the wall clocks moves the stamps, but not the times in the bodies.
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::command::LATEST_LOG_TIME;
