@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hikyaku_cluster::ApplyObserver;
-use hikyaku_queue::{Outcome, PartitionId, decode_head};
+use hikyaku_queue::{Operation, Outcome, PartitionId, decode_head};
 
 /// One entry, as the first replica that applied it reported it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,6 +42,19 @@ impl AppliedEntries {
             true => Ok(told.partitions.clone()),
             false => Err(told.disagreements.clone()),
         }
+    }
+
+    /// The longest delay with which a message was sent, in ms.
+    pub fn longest_delay_ms(&self) -> u64 {
+        let told = self.lock();
+        let entries = told.partitions.values().flat_map(BTreeMap::values);
+        let commands = entries.flat_map(|entry| decode_head(&entry.head).unwrap_or_default().1);
+        let messages = commands.flat_map(|command| match command.operation {
+            Operation::Send { messages } => messages,
+            _ => Vec::new(),
+        });
+        let delays = messages.filter_map(|message| message.delay_ms);
+        delays.max().unwrap_or(0)
     }
 
     /// Every command in the order in which it was applied, with its T and what came of it, a line each:

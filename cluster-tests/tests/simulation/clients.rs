@@ -9,6 +9,7 @@ use futures_util::future::{OptionFuture, join, try_join};
 use hikyaku_chaos::history::{History, lines};
 use hikyaku_chaos::recorder::{Recorder, TENANT, Target};
 use hikyaku_chaos::workload::Consumption;
+use hikyaku_cluster_tests::applied_entries::AppliedEntries;
 use hikyaku_cluster_tests::workload::{Client, Production, Progress};
 use tokio::task::JoinSet;
 use turmoil::Sim;
@@ -72,13 +73,13 @@ pub struct Work {
 pub type RecorderSlot = Arc<OnceLock<Recorder>>;
 
 /// Adds the clients' host to a simulation; their recorder is set when they begin.
-/// The servers' wall clocks differ by at most `clock_bound_ms`. `options` has the client and the seed for queue options.
+/// The servers' wall clocks differ by at most `clock_bound_ms`. `options` has what the workload of queue options needs.
 pub fn start(
     sim: &mut Sim<'_>,
     servers: &[&'static str],
     work: Work,
     clock_bound_ms: u64,
-    options: Option<(options::client::Client, u64)>,
+    options: Option<(options::client::Client, u64, AppliedEntries)>,
 ) -> RecorderSlot {
     let slot = RecorderSlot::default();
     let recorder = Arc::clone(&slot);
@@ -92,7 +93,7 @@ pub fn start(
             }
         };
         let recorded = try_join(run(dialer.clone(), work, recorder.clone()), topics);
-        let options = options.map(|(client, seed)| workload::run(client, seed));
+        let options = options.map(|(client, seed, applied)| workload::run(client, seed, applied));
         let (recorded, scheduled) = join(recorded, OptionFuture::from(options)).await;
         recorded?;
         // The machines sleep for long, which no call in the history may span.

@@ -157,7 +157,8 @@ pub fn run(
         pause: PAUSE,
     };
     let history = under_faults(seed, &site, |sim, servers, client| {
-        clients::start(sim, servers, work, CLOCK_BOUND_MS, Some((client, seed)))
+        let options = Some((client, seed, site.applied.clone()));
+        clients::start(sim, servers, work, CLOCK_BOUND_MS, options)
     });
     if let Some(file) = std::env::var_os(ENTRIES) {
         std::fs::write(file, site.applied.text()).expect("the file can be written");

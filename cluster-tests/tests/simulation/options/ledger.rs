@@ -23,6 +23,8 @@ pub struct Ledger {
     tolerance: Duration,
     /// Whether expired messages are deleted, and not moved.
     drops: bool,
+    /// A time to live up to this long may end before the message is received.
+    expiring_ttl_seconds_max: u64,
     messages: BTreeMap<String, Record>,
     /// By FIFO group: the position of the latest undelayed message that was delivered.
     groups: BTreeMap<String, usize>,
@@ -65,11 +67,17 @@ impl Ledger {
         Self {
             tolerance,
             drops,
+            expiring_ttl_seconds_max: SHORT_TTL_SECONDS,
             messages: BTreeMap::new(),
             groups: BTreeMap::new(),
             receives: Vec::new(),
             failures: Vec::new(),
         }
+    }
+
+    /// For a consumer that was away for so long.
+    pub fn allow_expiry_up_to(&mut self, ttl_seconds: u64) {
+        self.expiring_ttl_seconds_max = ttl_seconds;
     }
 
     pub fn sending(&mut self, messages: &[Message], now: Duration) {
@@ -132,7 +140,7 @@ impl Ledger {
     /// An acknowledged message with at most this delay that is neither consumed, nor a dead letter, nor may be dropped.
     pub fn outstanding(&self, delay_seconds_max: u64) -> Option<String> {
         let is_outstanding = |it: &&Record| {
-            let is_short = |ttl| ttl <= SHORT_TTL_SECONDS;
+            let is_short = |ttl| ttl <= self.expiring_ttl_seconds_max;
             let may_be_dropped = self.drops && it.message.ttl_seconds.is_some_and(is_short);
             let is_awaited =
                 it.acknowledged_at.is_some() && it.message.delay_seconds <= delay_seconds_max;

@@ -4,6 +4,7 @@ use std::cell::Cell;
 use std::time::Duration;
 
 use futures_util::future::{join, join_all, join5};
+use hikyaku_cluster_tests::applied_entries::AppliedEntries;
 use hikyaku_queue::SHORT_DELAY_MAX_MS;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -32,6 +33,9 @@ const RECEIVE_PAUSE: Duration = Duration::from_millis(500);
 /// When the long delays end, from the start of the simulation. It is more than 900 s after every send.
 const LONG_DUE: Duration = Duration::from_secs(1_200);
 
+/// The time to live of some of those messages.
+const LONG_TTL_SECONDS: u64 = 2 * SHORT_TTL_SECONDS;
+
 /// How long before that the machines wake.
 const BEFORE_DUE: Duration = Duration::from_secs(2);
 
@@ -51,10 +55,10 @@ const LIMITED_GROUPS: usize = 3;
 const HOLDS_MS: [u64; 3] = [0, 200, 1_200];
 
 /// A run whose long delays have yet to end.
-pub struct Scheduled(Client, Vec<TimedQueue>);
+pub struct Scheduled(Client, Vec<TimedQueue>, AppliedEntries);
 
 /// Runs until only the messages with long delays are left.
-pub async fn run(client: Client, seed: u64) -> Scheduled {
+pub async fn run(client: Client, seed: u64, applied: AppliedEntries) -> Scheduled {
     let mut rng = StdRng::seed_from_u64(seed);
     let standard_drops: bool = rng.random();
     let queues = [("timed", standard_drops), ("timed.fifo", !standard_drops)];
@@ -66,13 +70,24 @@ pub async fn run(client: Client, seed: u64) -> Scheduled {
         limited_life_cycle::run(client.clone(), queue).await;
     };
     let (queues, ..) = join5(join_all(queues), replays.0, replays.1, limited, life_cycle).await;
-    Scheduled(client, queues)
+    Scheduled(client, queues, applied)
 }
 
 impl Scheduled {
     /// Lets all machines sleep until shortly before the long delays end, and empties the queues.
     pub async fn finish(self) {
-        let Self(client, queues) = self;
+        let Self(client, queues, applied) = self;
+        let longest_delay = Duration::from_millis(applied.longest_delay_ms());
+        if longest_delay > LONG_DUE {
+            // A leader without a majority of clocks has extended it. Each delay may then end at another time, so the
+            // machines sleep until all have ended, and their times to live too.
+            let lifetime = longest_delay + Duration::from_secs(LONG_TTL_SECONDS);
+            client.sleep_machines_until(client.now() + lifetime);
+            for queue in &queues {
+                queue.ledger().allow_expiry_up_to(LONG_TTL_SECONDS);
+            }
+            println!("{FIRED}DelayExtended 1");
+        }
         client.sleep_machines_until(LONG_DUE - BEFORE_DUE);
         join_all(queues.iter().map(async |queue| {
             let (mut client, mut retry) = (client.clone(), Retry::new("long delays"));
@@ -135,7 +150,7 @@ fn draw(rng: &mut StdRng, number: usize, is_fifo: bool, now: Duration) -> Messag
     if rng.random_bool(0.1) {
         message.delay_seconds = (LONG_DUE - now).as_secs() + 1;
         // It would have ended long ago, had it started with the send.
-        message.ttl_seconds = rng.random_bool(0.5).then_some(2 * SHORT_TTL_SECONDS);
+        message.ttl_seconds = rng.random_bool(0.5).then_some(LONG_TTL_SECONDS);
         return message;
     }
     if rng.random_bool(0.3) {
