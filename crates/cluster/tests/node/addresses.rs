@@ -2,22 +2,18 @@
 
 use std::io;
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use hikyaku_cluster::{
     Entropy, Founded, Founding, FoundingSettings, FoundingStage, FoundingVolume, KnownCluster,
-    MemoryCopy, Node, NodeParts, NodeSettings, PeerWallClock, StartError, find_cluster,
+    MemoryCopy, Node, StartError, find_cluster,
 };
-use hikyaku_metadata::{Command, JoinNode, NodeState, QueueRecord, SetNodeState, TenantId};
-use hikyaku_raft::{FoundingPeers, Identity, Peers, Process, RaftConfig, RaftNode};
-use hikyaku_storage::{Disk, Log, LogConfig, SimDisk, Work};
+use hikyaku_metadata::{Command, NodeState, QueueRecord, SetNodeState, TenantId};
+use hikyaku_raft::{FoundingPeers, Identity, Peers, Process};
+use hikyaku_storage::{Disk, SimDisk};
+use hikyaku_test_node::{NodeBuilder, Wires};
 
-use super::clock::paused_clock;
-use super::network::Wires;
-use super::{Expect, bodies, message, queue, send, settings, up_to};
-
-/// The time limit of every wait, in the test's time.
-const TIME_LIMIT: Duration = Duration::from_secs(300);
+use super::waits::until;
+use super::{Expect, bodies, message, queue, send, up_to};
 
 const OLD: [&str; 3] = ["old-1", "old-2", "old-3"];
 const NEW: [&str; 3] = ["new-1", "new-2", "new-3"];
@@ -117,45 +113,21 @@ impl Kept {
         let volume = Arc::clone(&self.volume);
         let founding = Founding::open(founding, volume, Arc::clone(&entropy));
         let founding = Arc::new(founding.expect("kept"));
-        let disk = Arc::clone(&self.disk);
-        let log = Log::open(disk as _, LogConfig::small(), Work::Task).expect("opens");
         let identity = Identity::new(self.node).in_process(Process {
             id: process,
             address: address.to_owned(),
         });
-        let peers = Peers::new(Arc::new(wires.clone()), identity, []);
-        let clock = paused_clock();
-        let wall_clock = Arc::new(PeerWallClock(Arc::clone(&clock)));
-        let raft = RaftNode::new(RaftConfig::default(), log, peers, wall_clock, Work::Task);
-        let raft = Arc::new(raft.expect("valid"));
+        let mut builder = NodeBuilder::founder(wires, self.node, &self.disk).announcing(address);
+        builder.peers = Peers::new(Arc::new(wires.clone()), identity, []);
+        builder.catalogue = Arc::clone(&self.catalogue) as _;
+        let raft = builder.open_replicas().expect("it has a disk");
         let listening = raft.serve(address.to_owned(), Arc::clone(&founding) as _);
         listening.await.expect("listens");
         let looks = FoundingPeers::new(Arc::new(wires.clone()));
         let found = founding.join_or_found(&looks, drop).await.expect("kept");
-        remember_members(raft.peers(), &found);
-        let settings = NodeSettings {
-            founds_groups: founding.founds_groups(),
-            announces: Some(JoinNode {
-                node: self.node,
-                address: address.to_owned(),
-                zone: String::new(),
-                certificate_name: None,
-                storage: true,
-            }),
-            contacts,
-            ..in_cluster(self.node, found.cluster)
-        };
-        let parts = NodeParts {
-            peers: raft.peers().clone(),
-            replicas: Some(raft),
-            clock,
-            entropy,
-            catalogue: Arc::clone(&self.catalogue) as _,
-            time_notes: None,
-            wrapping: hikyaku_cluster::WrappingKeys::default(),
-            observer: None,
-        };
-        let node = Node::start(settings, parts).await?;
+        enter(&mut builder, found, contacts);
+        builder.settings.founds_groups = founding.founds_groups();
+        let node = builder.start_on(Some(raft)).await?;
         founding.set_node(&node);
         let founded = Arc::clone(&node);
         tokio::spawn(async move {
@@ -166,18 +138,14 @@ impl Kept {
     }
 }
 
-fn remember_members(peers: &Peers, found: &KnownCluster) {
-    for member in &found.members {
-        peers.set_address(member.node, member.address.clone());
+fn enter(builder: &mut NodeBuilder, found: KnownCluster, contacts: Vec<String>) {
+    for member in found.members {
+        builder.peers.set_address(member.node, member.address);
     }
-}
-
-fn in_cluster(node: u64, cluster: Founded) -> NodeSettings {
-    NodeSettings {
-        cluster_id: cluster.cluster_id,
-        copy_of: cluster.copy_of,
-        ..settings(node, cluster.founders)
-    }
+    builder.settings.cluster_id = found.cluster.cluster_id;
+    builder.settings.copy_of = found.cluster.copy_of;
+    builder.settings.founders = found.cluster.founders;
+    builder.settings.contacts = contacts;
 }
 
 async fn start_all(
@@ -207,33 +175,10 @@ async fn start_router(wires: &Wires, contacts: &[&str]) -> Arc<Node> {
     let contacts: Vec<String> = contacts.iter().map(ToString::to_string).collect();
     let looks = FoundingPeers::new(Arc::new(wires.clone()));
     let found = find_cluster(&looks, &contacts, drop).await;
-    let peers = Peers::new(Arc::new(wires.clone()), Identity::new(ROUTER), []);
-    remember_members(&peers, &found);
-    let settings = NodeSettings {
-        contacts,
-        ..in_cluster(ROUTER, found.cluster)
-    };
-    let parts = NodeParts {
-        peers,
-        replicas: None,
-        clock: paused_clock(),
-        entropy: Arc::new(seeded::fill_bytes),
-        catalogue: Arc::new(MemoryCopy::default()),
-        time_notes: None,
-        wrapping: hikyaku_cluster::WrappingKeys::default(),
-        observer: None,
-    };
-    Node::start(settings, parts).await.expect("starts")
-}
-
-async fn until(what: &str, came: impl Fn() -> bool) {
-    let waits = async {
-        while !came() {
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    let waited = tokio::time::timeout(TIME_LIMIT, waits).await;
-    assert!(waited.is_ok(), "not {what}");
+    let mut builder = NodeBuilder::router(Arc::new(wires.clone()), ROUTER);
+    builder.peers = Peers::new(Arc::new(wires.clone()), Identity::new(ROUTER), []);
+    enter(&mut builder, found, contacts);
+    builder.start().await
 }
 
 async fn orders(node: &Node) -> Arc<QueueRecord> {

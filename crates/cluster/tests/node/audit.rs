@@ -8,12 +8,12 @@ use hikyaku_cluster::{
     AUDIT_OK, AuditActor, AuditQuery, AuditRecord, AuditRule, AuditTrail, AuditUnavailable, Node,
 };
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{NodeBuilder, Wires};
 use tokio::time::Instant;
 
 use super::journals::finalized;
-use super::network::Wires;
 use super::start;
-use super::three_nodes::{Start, cluster, disks};
+use super::three_nodes::{cluster, disks};
 use super::waits::until;
 
 fn trail(node: &Node, tenant: &str, action: &str) -> AuditTrail {
@@ -108,11 +108,7 @@ async fn without_a_quorum_only_requests_that_grant_access_are_rejected() {
     let stats = node.audit_stats();
     assert_eq!((stats.pending, stats.delayed), (2, 1));
 
-    let restart = Start {
-        announces: None,
-        founds_groups: false,
-    };
-    let second = restart.node(&wires, 2, &disks[1]).await;
+    let second = NodeBuilder::member(&wires, 2, &disks[1]).start().await;
     until("all is stored", || node.audit_stats().pending == 0).await;
     let expected = ["before Ok", "grant Unavailable", "during Ok"];
     assert_eq!(list(&second, "a", 100).await, expected);

@@ -9,13 +9,13 @@ use futures_util::stream::BoxStream;
 use hikyaku_cluster::ConditionKind;
 use hikyaku_metadata::{Attributes, CreateQueue, TenantId};
 use hikyaku_raft::{BoxedStream, Net};
+use hikyaku_test_node::Wires;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 
 use super::health::reporters;
-use super::network::Wires;
 use super::queue;
-use super::routers::{router_over, start_router};
+use super::routers::{router_over, router_with_limit};
 use super::three_nodes::{cluster, disks};
 
 /// The largest message that the routers accept.
@@ -123,7 +123,9 @@ async fn a_router_that_cannot_load_its_first_catalogue_shows_in_the_cluster_stat
     queue(&nodes[0], GARBLED, false).await;
     // Until then a follower could serve a catalogue without that queue.
     sleep(Duration::from_secs(2)).await;
-    let router = start_router(Arc::new(Garbling(wires)), MESSAGE_BYTES).await;
+    let router = router_with_limit(Arc::new(Garbling(wires)), MESSAGE_BYTES)
+        .start()
+        .await;
     sleep(Duration::from_secs(30)).await;
     assert!(!router.is_ready());
     assert_eq!(

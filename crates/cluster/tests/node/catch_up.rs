@@ -4,14 +4,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_cluster::Node;
-use hikyaku_metadata::{JoinNode, Role};
+use hikyaku_metadata::Role;
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::{Instant, sleep};
 
 use super::membership::join;
-use super::network::Wires;
 use super::recovery::{lose, receive_all};
-use super::three_nodes::{Start, address, cluster, disks};
+use super::three_nodes::{cluster, disks};
 use super::{message, queue, send};
 
 /// Longer than elections, moves and reports of progress.
@@ -33,17 +33,10 @@ async fn reasons_until_ready(node: &Node) -> String {
 /// Starts node 9 with an empty volume at the address of a lost node.
 async fn replace(wires: &Wires, lost: u64) -> Arc<Node> {
     wires.plug(&address(lost));
-    let start = Start {
-        announces: Some(JoinNode {
-            node: 9,
-            address: address(lost),
-            zone: String::new(),
-            certificate_name: None,
-            storage: true,
-        }),
-        founds_groups: false,
-    };
-    start.node(wires, 9, &Arc::new(SimDisk::new(9))).await
+    NodeBuilder::member(wires, 9, &Arc::new(SimDisk::new(9)))
+        .announcing(&address(lost))
+        .start()
+        .await
 }
 
 async fn restart(wires: &Wires, node: u64, disk: SimDisk) -> Arc<Node> {

@@ -7,11 +7,11 @@ use futures_util::future::join_all;
 use hikyaku_cluster::ConditionKind::{InboundUnreachable, PeerUnreachable};
 use hikyaku_cluster::{AuditRecord, ConditionKind, Node};
 use hikyaku_metadata::GroupKey;
+use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::{sleep, timeout};
 
-use super::network::Wires;
 use super::routers::router;
-use super::three_nodes::{Start, address, disks};
+use super::three_nodes::disks;
 use super::{Expect, bodies, message, queue, send, waiting};
 
 const ROUTER: u64 = 9;
@@ -24,11 +24,11 @@ const OUTAGE_MAX: Duration = Duration::from_secs(10);
 async fn start(wires: &Wires) -> Vec<Arc<Node>> {
     let mut processes = Vec::new();
     for (disk, node) in disks().iter().zip(1..) {
-        let start = Start {
-            announces: None,
-            founds_groups: true,
-        };
-        processes.push(start.node(&wires.used_by(node), node, disk).await);
+        processes.push(
+            NodeBuilder::founder(&wires.used_by(node), node, disk)
+                .start()
+                .await,
+        );
     }
     processes.push(router(&wires.used_by(ROUTER)).await);
     sleep(Duration::from_secs(3)).await;

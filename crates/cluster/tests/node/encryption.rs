@@ -19,15 +19,13 @@ use hikyaku_metadata::{
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Command, Operation, RequestId};
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::NodeBuilder;
 use tokio::time::sleep;
 
-use super::clock::paused_clock;
 use super::digests::{DIGEST, message_with_digest};
 use super::formats::cluster_and_outsider;
 use super::waits::until;
-use super::{
-    Expect, bodies, message, ordered, queue, send, starting_with_keys, try_send, up_to, waiting,
-};
+use super::{Expect, bodies, message, ordered, queue, send, start_ready, try_send, up_to, waiting};
 
 const DEFAULT: TenantId = TenantId::DEFAULT;
 const UNAVAILABLE: CallError = CallError::KeyUnavailable;
@@ -101,9 +99,9 @@ pub async fn start(disk: &Arc<SimDisk>, service: &Arc<Service>) -> Arc<Node> {
         service: Some(Arc::clone(service) as _),
         on_bootstrap: true,
     };
-    let node = starting_with_keys(disk, None, paused_clock(), None, wrapping).await;
-    until("the node is ready", || node.is_ready()).await;
-    node
+    let mut builder = NodeBuilder::standalone(disk);
+    builder.wrapping = wrapping;
+    start_ready(builder).await
 }
 
 async fn wait_for_condition(node: &Node, kind: ConditionKind, is_raised: bool) {

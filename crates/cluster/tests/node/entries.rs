@@ -6,9 +6,9 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use hikyaku_cluster::Node;
 use hikyaku_metadata::QueueRecord;
+use hikyaku_test_node::Wires;
 use tokio::task::JoinHandle;
 
-use super::network::Wires;
 use super::three_nodes::{cluster, disks};
 use super::{Expect, bodies, message, queue, send, start_with_queue, waiting};
 

@@ -8,9 +8,9 @@ use hikyaku_metadata::{
     SourceKind, TenantId,
 };
 use hikyaku_queue::{PutTimer, TimerCondition};
+use hikyaku_test_node::Wires;
 use tokio::time::sleep;
 
-use super::network::Wires;
 use super::routers::router;
 use super::three_nodes::{cluster, disks};
 

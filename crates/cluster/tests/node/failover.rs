@@ -7,11 +7,10 @@ use hikyaku_cluster::{AuditActor, AuditQuery, AuditRecord, AuditRule, AuditTrail
 use hikyaku_metadata::TenantId;
 use hikyaku_proto::node::BackupSnapshotRequest;
 use hikyaku_raft::RaftConfig;
+use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::{sleep, timeout};
 
-use super::network::Wires;
-use super::routers::start_configured_router;
-use super::three_nodes::{Start, address, disks};
+use super::three_nodes::disks;
 use super::waits::until;
 use super::{message, queue, send};
 
@@ -24,14 +23,11 @@ const FAILOVER_MAX: Duration = Duration::from_millis(1_500);
 pub async fn start_processes(wires: &Wires, config: RaftConfig) -> Vec<Arc<Node>> {
     let mut processes = Vec::new();
     for (disk, node) in disks().iter().zip(1..) {
-        let start = Start {
-            announces: None,
-            founds_groups: true,
-        };
-        let wires = wires.used_by(node);
-        processes.push(start.configured(&wires, node, disk, config.clone()).await);
+        let builder = NodeBuilder::founder(&wires.used_by(node), node, disk);
+        processes.push(builder.with_raft(config.clone()).start().await);
     }
-    processes.push(start_configured_router(Arc::new(wires.used_by(ROUTER)), &config).await);
+    let router = NodeBuilder::router(Arc::new(wires.used_by(ROUTER)), ROUTER);
+    processes.push(router.with_raft(config).start().await);
     let are_ready = || processes.iter().all(|process| process.is_ready());
     until("all are ready", are_ready).await;
     processes

@@ -7,8 +7,8 @@ use hikyaku_cluster::{CallError, Consumer, Node, OperateError, PeekedMessage, Re
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{ChosenMessage, PeekFilter};
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::Wires;
 
-use super::network::Wires;
 use super::three_nodes::{cluster, disks};
 use super::{Expect, bodies, ordered, queue, send, start, up_to, waiting};
 

@@ -11,10 +11,10 @@ use hikyaku_queue::{
     Command, ExtensionTag, Feature, FormatLevel, Operation, QueueId, QueueOptions, RequestId,
 };
 use hikyaku_raft::{Identity, Peers};
+use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::sleep;
 
-use super::network::Wires;
-use super::three_nodes::{Start, address, cluster, disks};
+use super::three_nodes::{cluster, disks};
 use super::{message, queue, queue_with, send};
 
 const SETTLE: Duration = Duration::from_secs(10);
@@ -52,16 +52,8 @@ async fn a_new_cluster_needs_no_finalization() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_new_cluster_needs_no_finalization_after_a_restart_during_its_bootstrap() {
     let (wires, disks) = (Wires::default(), disks());
-    let start = Start {
-        announces: None,
-        founds_groups: true,
-    };
-    let first = start.node(&wires, 1, &disks[0]).await;
-    let start = Start {
-        announces: None,
-        founds_groups: true,
-    };
-    let second = start.node(&wires, 2, &disks[1]).await;
+    let first = NodeBuilder::founder(&wires, 1, &disks[0]).start().await;
+    let second = NodeBuilder::founder(&wires, 2, &disks[1]).start().await;
     sleep(3 * SETTLE).await;
     assert_eq!(first.catalogue().formats(), FormatLevel::FIRST);
     first.stop().await;
@@ -70,11 +62,9 @@ async fn a_new_cluster_needs_no_finalization_after_a_restart_during_its_bootstra
     let wires = Wires::default();
     let mut nodes = Vec::new();
     for (disk, node) in disks.iter().zip(1..) {
-        let start = Start {
-            announces: None,
-            founds_groups: node == 3,
-        };
-        nodes.push(start.node(&wires, node, &Arc::new(disk.image())).await);
+        let mut builder = NodeBuilder::member(&wires, node, &Arc::new(disk.image()));
+        builder.settings.founds_groups = node == 3;
+        nodes.push(builder.start().await);
         sleep(SETTLE).await;
     }
     assert_eq!(level_after_send(&nodes[0]).await, FormatLevel::LATEST);
@@ -83,13 +73,7 @@ async fn a_new_cluster_needs_no_finalization_after_a_restart_during_its_bootstra
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     let (wires, disks) = (Wires::default(), disks());
-    let start = |node: u64| {
-        let start = Start {
-            announces: None,
-            founds_groups: true,
-        };
-        start.node(&wires, node, &disks[node as usize - 1])
-    };
+    let start = |node: u64| NodeBuilder::founder(&wires, node, &disks[node as usize - 1]).start();
     let nodes = [start(1).await, start(2).await];
     // By then the cluster is no longer new.
     sleep(Duration::from_secs(90)).await;
@@ -137,13 +121,7 @@ async fn the_level_is_held_until_it_is_finalized_with_all_members() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn usage_blames_the_level_only_if_the_node_can_confirm_it() {
     let (wires, disks) = (Wires::default(), disks());
-    let start = |node: u64| {
-        let start = Start {
-            announces: None,
-            founds_groups: true,
-        };
-        start.node(&wires, node, &disks[node as usize - 1])
-    };
+    let start = |node: u64| NodeBuilder::founder(&wires, node, &disks[node as usize - 1]).start();
     let query = UsageQuery {
         tenant: None,
         hours: 0..1,

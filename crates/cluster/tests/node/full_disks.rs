@@ -7,9 +7,9 @@ use bytes::Bytes;
 use hikyaku_cluster::{CallError, Node, Outgoing, SendFailure};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::Wires;
 use tokio::time::Instant;
 
-use super::network::Wires;
 use super::three_nodes::{cluster, disks};
 use super::waits::until;
 use super::{message, queue, try_send, up_to};

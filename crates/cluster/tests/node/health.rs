@@ -7,12 +7,12 @@ use hikyaku_cluster::{ConditionKind, Node};
 use hikyaku_metadata::{Command, GroupKey, ReplicaId, Reply, StartMove};
 use hikyaku_queue::PartitionId;
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{Wires, address};
 use tokio::time::sleep;
 
 use super::membership::{join, wait_for_record};
-use super::network::Wires;
 use super::routers::router;
-use super::three_nodes::{address, cluster, disks};
+use super::three_nodes::{cluster, disks};
 
 /// Who reports a condition, according to the status collected by `node`.
 pub async fn reporters(node: &Node, kind: ConditionKind) -> Vec<u64> {

@@ -11,10 +11,10 @@ use hikyaku_metadata::{
     Change, Conditional, IdentityChange, IssuerRecord, IssuerSettings, KeySource,
 };
 use hikyaku_raft::RaftConfig;
+use hikyaku_test_node::Wires;
 use tokio::time::{Instant, sleep};
 
 use super::failover::{isolate, metadata_leader, start_processes};
-use super::network::Wires;
 use super::waits::until;
 
 const MAIN: &str = "main";

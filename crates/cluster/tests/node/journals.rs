@@ -7,12 +7,12 @@ use bytes::Bytes;
 use hikyaku_cluster::{Clock, JournalEntry, JournalError, JournalId, JournalPosition, Node};
 use hikyaku_metadata::TenantId;
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{NodeBuilder, Wires};
 use tokio::time::Instant;
 
-use super::network::Wires;
 use super::three_nodes::cluster;
 use super::waits::until;
-use super::{message, queue, send, start, start_at};
+use super::{message, queue, send, start, start_ready};
 
 const JOURNAL: JournalId = JournalId {
     name: "test",
@@ -90,8 +90,9 @@ async fn every_node_reads_every_acknowledged_append_in_order() {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_seek_finds_the_first_entry_of_a_time_until_it_expires() {
-    let clock = Arc::new(PausedClock(Instant::now()));
-    let node = start_at(&Arc::new(SimDisk::new(1)), None, clock, None).await;
+    let mut builder = NodeBuilder::standalone(&Arc::new(SimDisk::new(1)));
+    builder.clock = Arc::new(PausedClock(Instant::now()));
+    let node = start_ready(builder).await;
     finalized(&node).await;
     for number in 0..20 {
         append(&node, &[number, number]).await;

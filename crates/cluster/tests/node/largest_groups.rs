@@ -3,8 +3,8 @@
 use hikyaku_cluster::Outgoing;
 use hikyaku_metadata::Attributes;
 use hikyaku_queue::{GroupBacklog, Limit, QueueOptions};
+use hikyaku_test_node::Wires;
 
-use super::network::Wires;
 use super::three_nodes::{cluster, disks};
 use super::{Expect, message, queue_with, send, up_to};
 

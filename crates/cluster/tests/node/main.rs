@@ -4,7 +4,6 @@ mod addresses;
 mod audit;
 mod catalogues;
 mod catch_up;
-mod clock;
 mod connectivity;
 mod digests;
 mod encryption;
@@ -25,7 +24,6 @@ mod membership;
 mod memory;
 mod message_limit;
 mod move_tasks;
-mod network;
 mod operating;
 mod recovery;
 mod restored_journals;
@@ -50,109 +48,27 @@ use std::task::Poll;
 use std::time::Duration;
 
 use bytes::Bytes;
-use clock::paused_clock;
 use hikyaku_cluster::{
-    CallError, Clock, ControlError, HandleError, MemoryCopy, Node, NodeParts, NodeSettings,
-    Outgoing, PartitionLimits, PeerWallClock, ReceiveRequest, Received, SendFailure, TimeNotes,
-    WrappingKeys,
+    CallError, Clock, ControlError, HandleError, Node, Outgoing, ReceiveRequest, Received,
+    SendFailure,
 };
 use hikyaku_metadata::{
-    Attributes, CreateQueue, CreateQueueError, PlacementLimits, PurgeQueueError, QueueRecord,
-    SetAttributes, TenantId,
+    Attributes, CreateQueue, CreateQueueError, PurgeQueueError, QueueRecord, SetAttributes,
+    TenantId,
 };
 use hikyaku_queue::{Command, MessageId, Operation, Reply, RequestId, Sent};
-use hikyaku_raft::{Identity, Peers, RaftConfig, RaftNode};
-use hikyaku_storage::{CrashKind, Log, LogConfig, SimDisk, Work};
-use network::Wires;
+use hikyaku_storage::{CrashKind, SimDisk};
+use hikyaku_test_node::NodeBuilder;
 
 async fn start(disk: &Arc<SimDisk>) -> Arc<Node> {
-    start_with(disk, None).await
+    start_ready(NodeBuilder::standalone(disk)).await
 }
 
-/// Starts a node that sets the cluster's cooldown, or leaves it.
-async fn start_with(disk: &Arc<SimDisk>, cooldown_ms: Option<u64>) -> Arc<Node> {
-    start_at(disk, cooldown_ms, paused_clock(), None).await
-}
-
-/// Starts a node with these clocks and the log time that its volume has noted. Waits until it is ready.
-async fn start_at(
-    disk: &Arc<SimDisk>,
-    cooldown_ms: Option<u64>,
-    clock: Arc<dyn Clock>,
-    time_notes: Option<Arc<dyn TimeNotes>>,
-) -> Arc<Node> {
-    let node = starting(disk, cooldown_ms, clock, time_notes).await;
+/// Starts a node, and waits until it is ready.
+async fn start_ready(builder: NodeBuilder) -> Arc<Node> {
+    let node = builder.start().await;
     waits::until("the node is ready", || node.is_ready()).await;
     node
-}
-
-fn settings(node: u64, founders: Vec<(u64, String)>) -> NodeSettings {
-    NodeSettings {
-        node,
-        release: String::new(),
-        cluster_id: 9,
-        copy_of: None,
-        founders,
-        contacts: Vec::new(),
-        founds_groups: true,
-        bootstrapped_at_latest_level: true,
-        announces: None,
-        replication: 3,
-        placement: PlacementLimits::default(),
-        partitions: 2,
-        limits: PartitionLimits::default(),
-        memory_bytes: 1 << 30,
-        request_budget: Duration::from_secs(20),
-        election_timeout: RaftConfig::default().election_timeout(),
-        grow_spreads: true,
-        auto_finalize: false,
-        cooldown_ms: None,
-    }
-}
-
-async fn starting(
-    disk: &Arc<SimDisk>,
-    cooldown_ms: Option<u64>,
-    clock: Arc<dyn Clock>,
-    time_notes: Option<Arc<dyn TimeNotes>>,
-) -> Arc<Node> {
-    starting_with_keys(
-        disk,
-        cooldown_ms,
-        clock,
-        time_notes,
-        WrappingKeys::default(),
-    )
-    .await
-}
-
-async fn starting_with_keys(
-    disk: &Arc<SimDisk>,
-    cooldown_ms: Option<u64>,
-    clock: Arc<dyn Clock>,
-    time_notes: Option<Arc<dyn TimeNotes>>,
-    wrapping: WrappingKeys,
-) -> Arc<Node> {
-    let log = Log::open(Arc::clone(disk) as _, LogConfig::small(), Work::Task).expect("opens");
-    let peers = Peers::new(Arc::new(Wires::default()), Identity::new(7), []);
-    let wall_clock = Arc::new(PeerWallClock(Arc::clone(&clock)));
-    let raft =
-        RaftNode::new(RaftConfig::default(), log, peers, wall_clock, Work::Task).expect("valid");
-    let settings = NodeSettings {
-        cooldown_ms,
-        ..settings(7, vec![(7, String::new())])
-    };
-    let parts = NodeParts {
-        peers: raft.peers().clone(),
-        replicas: Some(Arc::new(raft)),
-        clock,
-        entropy: Arc::new(seeded::fill_bytes),
-        catalogue: Arc::new(MemoryCopy::default()),
-        time_notes,
-        wrapping,
-        observer: None,
-    };
-    Node::start(settings, parts).await.expect("starts")
 }
 
 /// Sends messages, and gives the first refusal.
@@ -255,8 +171,9 @@ fn bodies(received: &[Received]) -> Vec<u8> {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_that_has_just_started_shows_its_cluster() {
-    let clock = paused_clock();
-    let node = starting(&Arc::new(SimDisk::new(1)), None, clock, None).await;
+    let node = NodeBuilder::standalone(&Arc::new(SimDisk::new(1)))
+        .start()
+        .await;
     let status = node.cluster_status().await.expect("it founds one");
     assert!(status.cluster.nodes.iter().any(|record| record.node == 7));
     node.stop().await;

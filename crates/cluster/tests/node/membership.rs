@@ -5,32 +5,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_cluster::Node;
-use hikyaku_metadata::{
-    Command, GroupKey, JoinNode, JoinNodeError, NodeState, Reply, Role, SetNodeState,
-};
+use hikyaku_metadata::{Command, GroupKey, JoinNodeError, NodeState, Reply, Role, SetNodeState};
 use hikyaku_queue::PartitionId;
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{NodeBuilder, Wires, address};
 
-use super::network::Wires;
-use super::three_nodes::{Start, address, cluster, disks};
+use super::three_nodes::{cluster, disks};
 use super::{Expect, bodies, message, queue, send, up_to};
 
 /// How long moves may take, in the test's time.
 const TIME_LIMIT: Duration = Duration::from_secs(600);
 
 pub async fn join(wires: &Wires, node: u64, disk: &Arc<SimDisk>) -> Arc<Node> {
-    let joins = JoinNode {
-        node,
-        address: address(node),
-        zone: String::new(),
-        certificate_name: None,
-        storage: true,
-    };
-    let start = Start {
-        announces: Some(joins),
-        founds_groups: false,
-    };
-    start.node(wires, node, disk).await
+    NodeBuilder::member(wires, node, disk)
+        .announcing(&address(node))
+        .start()
+        .await
 }
 
 /// The nodes of each group as `node` sees them, once no move is under way; `None` before.

@@ -9,12 +9,11 @@ use hikyaku_cluster::{
     BodyMemory, CallError, ConditionKind, Node, NodeSettings, Outgoing, ReceiveError, SendFailure,
 };
 use hikyaku_metadata::{Attributes, CreateQueue, QueueRecord, TenantId};
-use hikyaku_raft::RaftConfig;
+use hikyaku_test_node::{NodeBuilder, Wires};
 use tokio::time::sleep;
 
 use super::health::reporters;
-use super::network::Wires;
-use super::three_nodes::{Start, disks};
+use super::three_nodes::disks;
 use super::waits::until;
 use super::{Expect, message, ordered, queue, send, start_with_queue, try_send, up_to, waiting};
 
@@ -22,15 +21,9 @@ pub async fn cluster_with(adjust: impl Fn(&mut NodeSettings)) -> Vec<Arc<Node>> 
     let wires = Wires::default();
     let mut nodes = Vec::new();
     for (disk, node) in disks().iter().zip(1..) {
-        let start = Start {
-            announces: None,
-            founds_groups: true,
-        };
-        nodes.push(
-            start
-                .adjusted(&wires, node, disk, RaftConfig::default(), &adjust)
-                .await,
-        );
+        let mut builder = NodeBuilder::founder(&wires, node, disk);
+        adjust(&mut builder.settings);
+        nodes.push(builder.start().await);
     }
     until("all are ready", || nodes.iter().all(|it| it.is_ready())).await;
     nodes

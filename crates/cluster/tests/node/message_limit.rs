@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_cluster::{ConditionKind, Node, Outgoing};
-use hikyaku_metadata::{Command, JoinNode, NodeState, Role, SetNodeState, TenantId};
+use hikyaku_metadata::{Command, NodeState, Role, SetNodeState, TenantId};
 use hikyaku_raft::RaftConfig;
 use hikyaku_storage::{CrashKind, SimDisk};
+use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::sleep;
 
-use super::network::Wires;
-use super::three_nodes::{Start, address, disks};
+use super::three_nodes::disks;
 use super::waits::until;
 use super::{Expect, message, queue, send, up_to};
 
@@ -22,18 +22,12 @@ async fn start(wires: &Wires, node: u64, disk: &Arc<SimDisk>, limit: usize) -> A
         message_bytes_max: limit,
         ..RaftConfig::default()
     };
-    let joins = JoinNode {
-        node,
-        address: address(node),
-        zone: String::new(),
-        certificate_name: None,
-        storage: true,
+    let builder = if node <= 3 {
+        NodeBuilder::founder(wires, node, disk)
+    } else {
+        NodeBuilder::member(wires, node, disk).announcing(&address(node))
     };
-    let start = Start {
-        announces: (node > 3).then_some(joins),
-        founds_groups: node <= 3,
-    };
-    start.configured(wires, node, disk, config).await
+    builder.with_raft(config).start().await
 }
 
 async fn cluster(wires: &Wires, disks: &[Arc<SimDisk>], limit: usize) -> Vec<Arc<Node>> {

@@ -10,9 +10,9 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::MoveTaskId;
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{Wires, address};
 
-use super::network::Wires;
-use super::three_nodes::{address, cluster, disks};
+use super::three_nodes::{cluster, disks};
 use super::{Expect, bodies, message, queue, queue_with, send, start, up_to};
 
 const TASK: MoveTaskId = MoveTaskId(7);

@@ -8,10 +8,10 @@ use hikyaku_cluster::{Node, RecoveredGroup, RecoveryError, RecoveryOrder};
 use hikyaku_metadata::{Command, GroupKey, NodeState, QueueRecord, ReplicaDamaged, Role};
 use hikyaku_queue::PartitionId;
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{NodeBuilder, Wires, address};
 
 use super::membership::{join, wait_for_record, wait_until_placed};
-use super::network::Wires;
-use super::three_nodes::{Start, address, cluster, disks};
+use super::three_nodes::{cluster, disks};
 use super::{Expect, bodies, message, queue, send, try_send, up_to, waiting};
 
 pub fn order(lost: &[u64]) -> RecoveryOrder {
@@ -198,11 +198,7 @@ async fn a_whole_replica_goes_on_beside_an_old_copy() {
     lose(&wires, nodes.remove(2)).await;
     lose(&wires, nodes.remove(1)).await;
     wires.plug(&address(3));
-    let restored = Start {
-        announces: None,
-        founds_groups: false,
-    };
-    let old = restored.node(&wires, 3, &image).await;
+    let old = NodeBuilder::member(&wires, 3, &image).start().await;
     tokio::time::sleep(Duration::from_secs(30)).await;
     assert!(!nodes[0].is_ready(), "the old copy waits for node 2");
 

@@ -12,12 +12,12 @@ use hikyaku_metadata::{
     TenantId,
 };
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{Wires, address};
 use tokio::time::sleep;
 
 use super::membership::{join, wait_until_placed};
-use super::network::Wires;
 use super::routers::router;
-use super::three_nodes::{address, cluster, disks};
+use super::three_nodes::{cluster, disks};
 use super::{Expect, bodies, message, ordered, queue, send, up_to};
 
 const SETTLE: Duration = Duration::from_secs(20);

@@ -3,58 +3,29 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{BodyMemory, CallError, MemoryCopy, Node, NodeParts, Outgoing, ReceiveError};
+use hikyaku_cluster::{BodyMemory, CallError, Node, Outgoing, ReceiveError};
 use hikyaku_metadata::TenantId;
-use hikyaku_raft::{Identity, Net, Peers, RaftConfig};
+use hikyaku_raft::Net;
+use hikyaku_test_node::{NodeBuilder, Wires, address};
 
-use super::clock::paused_clock;
-use super::network::Wires;
-use super::three_nodes::{address, cluster, disks};
-use super::waits::until;
-use super::{Expect, bodies, message, queue, send, settings, up_to, waiting};
+use super::three_nodes::{cluster, disks};
+use super::{Expect, bodies, message, queue, send, start_ready, up_to, waiting};
 
 /// The id of the router.
 const ROUTER: u64 = 9;
 
 pub async fn router(wires: &Wires) -> Arc<Node> {
-    router_over(
-        Arc::new(wires.clone()),
-        RaftConfig::default().message_bytes_max,
-    )
-    .await
+    start_ready(NodeBuilder::router(Arc::new(wires.clone()), ROUTER)).await
 }
 
 pub async fn router_over(net: Arc<dyn Net>, message_bytes_max: usize) -> Arc<Node> {
-    let router = start_router(net, message_bytes_max).await;
-    until("the router is ready", || router.is_ready()).await;
+    start_ready(router_with_limit(net, message_bytes_max)).await
+}
+
+pub fn router_with_limit(net: Arc<dyn Net>, message_bytes_max: usize) -> NodeBuilder {
+    let router = NodeBuilder::router(net, ROUTER);
+    router.peers.set_message_bytes_max(message_bytes_max);
     router
-}
-
-/// Does not wait until the router is ready.
-pub async fn start_router(net: Arc<dyn Net>, message_bytes_max: usize) -> Arc<Node> {
-    let config = RaftConfig {
-        message_bytes_max,
-        ..RaftConfig::default()
-    };
-    start_configured_router(net, &config).await
-}
-
-pub async fn start_configured_router(net: Arc<dyn Net>, config: &RaftConfig) -> Arc<Node> {
-    let addresses: Vec<(u64, String)> = (1..=3).map(|node| (node, address(node))).collect();
-    let parts = NodeParts {
-        peers: Peers::new(net, Identity::new(ROUTER), addresses.clone()),
-        replicas: None,
-        clock: paused_clock(),
-        entropy: Arc::new(seeded::fill_bytes),
-        catalogue: Arc::new(MemoryCopy::default()),
-        time_notes: None,
-        wrapping: hikyaku_cluster::WrappingKeys::default(),
-        observer: None,
-    };
-    parts.peers.set_message_bytes_max(config.message_bytes_max);
-    let mut settings = settings(ROUTER, addresses);
-    settings.election_timeout = config.election_timeout();
-    Node::start(settings, parts).await.expect("starts")
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

@@ -4,8 +4,9 @@ use std::sync::Arc;
 
 use hikyaku_cluster::Node;
 use hikyaku_storage::{CrashKind, SimDisk};
+use hikyaku_test_node::NodeBuilder;
 
-use super::start_with;
+use super::{start, start_ready};
 
 fn cooldown_ms(node: &Node) -> u64 {
     let settings = node.control().with_metadata(|metadata| metadata.settings());
@@ -20,13 +21,15 @@ async fn restarted(
 ) -> Arc<Node> {
     node.stop().await;
     *disk = Arc::new(disk.crash(CrashKind::ProcessDeath));
-    start_with(disk, cooldown_ms).await
+    let mut builder = NodeBuilder::standalone(disk);
+    builder.settings.cooldown_ms = cooldown_ms;
+    start_ready(builder).await
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_last_node_that_sets_the_cooldown_decides() {
     let mut disk = Arc::new(SimDisk::new(5));
-    let node = start_with(&disk, None).await;
+    let node = start(&disk).await;
     assert_eq!(cooldown_ms(&node), 60_000);
     let node = restarted(node, &mut disk, Some(0)).await;
     assert_eq!(

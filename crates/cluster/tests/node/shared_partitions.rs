@@ -7,10 +7,9 @@ use std::time::Duration;
 use hikyaku_cluster::Node;
 use hikyaku_metadata::Feature;
 use hikyaku_queue::PartitionId;
-use hikyaku_raft::RaftConfig;
+use hikyaku_test_node::{NodeBuilder, Wires};
 
-use super::network::Wires;
-use super::three_nodes::{Start, disks};
+use super::three_nodes::disks;
 use super::waits::until;
 use super::{message, queue, send};
 
@@ -19,16 +18,10 @@ async fn cluster() -> Vec<Arc<Node>> {
     let wires = Wires::default();
     let mut nodes = Vec::new();
     for (disk, node) in disks().iter().zip(1..) {
-        let start = Start {
-            announces: None,
-            founds_groups: true,
-        };
-        let config = RaftConfig::default();
-        let started = start.adjusted(&wires, node, disk, config, |it| {
-            it.partitions = 8;
-            it.grow_spreads = false;
-        });
-        nodes.push(started.await);
+        let mut builder = NodeBuilder::founder(&wires, node, disk);
+        builder.settings.partitions = 8;
+        builder.settings.grow_spreads = false;
+        nodes.push(builder.start().await);
     }
     for node in &nodes {
         let shares = || {

@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hikyaku_test_node::Wires;
 use tokio::time::{Instant, sleep};
 
-use super::network::Wires;
 use super::three_nodes::{cluster, disks};
 use super::{Expect, message, queue, send, up_to};
 

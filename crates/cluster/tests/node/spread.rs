@@ -11,8 +11,8 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{DeduplicationScope, PartitionId};
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::Wires;
 
-use super::network::Wires;
 use super::three_nodes::{cluster, disks};
 use super::{
     Expect, bodies, message, ordered, queue, queue_with, send, start, try_send, up_to, waiting,

@@ -6,13 +6,13 @@ use std::time::Duration;
 use hikyaku_cluster::{ConditionKind, Node};
 use hikyaku_metadata::{Command, GroupKey, QueueRecord, ReplicaDamaged, ReplicaId, TenantId};
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::sleep;
 
 use super::health::reporters;
 use super::membership::wait_until_placed;
-use super::network::Wires;
 use super::recovery::{lose, order, receive_all};
-use super::three_nodes::{Start, address, cluster, disks};
+use super::three_nodes::{cluster, disks};
 use super::{message, queue, send};
 
 /// Longer than elections and reports of progress.
@@ -20,11 +20,9 @@ const SETTLED: Duration = Duration::from_secs(20);
 
 async fn restart(wires: &Wires, node: u64, disk: &SimDisk) -> Arc<Node> {
     wires.plug(&address(node));
-    let start = Start {
-        announces: None,
-        founds_groups: false,
-    };
-    start.node(wires, node, &Arc::new(disk.image())).await
+    NodeBuilder::member(wires, node, &Arc::new(disk.image()))
+        .start()
+        .await
 }
 
 /// Returns nodes 1 and 2, the disk of node 3, and a queue whose 20 messages are only on that disk.

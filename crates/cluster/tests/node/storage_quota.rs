@@ -6,9 +6,9 @@ use std::time::Duration;
 use hikyaku_cluster::{Node, Outgoing};
 use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::Wires;
 use tokio::time::sleep;
 
-use super::network::Wires;
 use super::three_nodes::{cluster, disks};
 use super::waits::within_deadline;
 use super::{Expect, message, queue, send, start, up_to};

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use hikyaku_cluster::{Node, RequestClass};
 use hikyaku_metadata::{DEFAULT_PLAN_NAME, Limit, SetPlan, TenantId};
+use hikyaku_test_node::Wires;
 use tokio::time::sleep;
 
-use super::network::Wires;
 use super::routers::router;
 use super::three_nodes::{cluster, disks};
 use super::waits::within_deadline;

@@ -3,107 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
-use hikyaku_cluster::{MemoryCopy, Node, NodeParts, NodeSettings, PeerWallClock};
-use hikyaku_metadata::{JoinNode, Replicas, TenantId};
-use hikyaku_proto::founding;
-use hikyaku_raft::{FoundingCalls, Identity, Peers, RaftConfig, RaftNode};
-use hikyaku_storage::{Log, LogConfig, SimDisk, Work};
+use hikyaku_cluster::Node;
+use hikyaku_metadata::{Replicas, TenantId};
+use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{NodeBuilder, Wires, address};
 
-use super::clock::paused_clock;
-use super::network::Wires;
 use super::waits::until;
-use super::{Expect, bodies, message, queue, send, settings, try_send, up_to, waiting};
-
-pub fn address(node: u64) -> String {
-    format!("node-{node}")
-}
-
-/// A node whose founding is over.
-struct Founded;
-
-impl FoundingCalls for Founded {
-    fn look(&self) -> BoxFuture<'_, founding::Standing> {
-        Box::pin(std::future::ready(founding::Standing::default()))
-    }
-
-    fn promise(&self, _: founding::PromiseRequest) -> BoxFuture<'_, founding::PromiseResponse> {
-        Box::pin(std::future::ready(founding::PromiseResponse::default()))
-    }
-}
-
-/// How a node starts.
-pub struct Start {
-    pub announces: Option<JoinNode>,
-    pub founds_groups: bool,
-}
-
-impl Start {
-    pub async fn node(self, wires: &Wires, node: u64, disk: &Arc<SimDisk>) -> Arc<Node> {
-        self.configured(wires, node, disk, RaftConfig::default())
-            .await
-    }
-
-    pub async fn configured(
-        self,
-        wires: &Wires,
-        node: u64,
-        disk: &Arc<SimDisk>,
-        config: RaftConfig,
-    ) -> Arc<Node> {
-        self.adjusted(wires, node, disk, config, |_| {}).await
-    }
-
-    /// Starts a node whose settings `adjust` has changed.
-    pub async fn adjusted(
-        self,
-        wires: &Wires,
-        node: u64,
-        disk: &Arc<SimDisk>,
-        config: RaftConfig,
-        adjust: impl Fn(&mut NodeSettings),
-    ) -> Arc<Node> {
-        let log = Log::open(Arc::clone(disk) as _, LogConfig::small(), Work::Task).expect("opens");
-        let addresses: Vec<(u64, String)> = (1..=3).map(|node| (node, address(node))).collect();
-        let net = Arc::new(wires.clone());
-        let peers = Peers::new(net, Identity::new(node), addresses.clone());
-        let clock = paused_clock();
-        let wall_clock = Arc::new(PeerWallClock(Arc::clone(&clock)));
-        let election_timeout = config.election_timeout();
-        let raft = RaftNode::new(config, log, peers, wall_clock, Work::Task);
-        let raft = Arc::new(raft.expect("valid"));
-        let announced = self.announces.as_ref();
-        let own = announced.map_or_else(|| address(node), |it| it.address.clone());
-        let mut settings = NodeSettings {
-            announces: self.announces,
-            founds_groups: self.founds_groups,
-            election_timeout,
-            ..settings(node, addresses)
-        };
-        adjust(&mut settings);
-        let parts = NodeParts {
-            peers: raft.peers().clone(),
-            replicas: Some(Arc::clone(&raft)),
-            clock,
-            entropy: Arc::new(seeded::fill_bytes),
-            catalogue: Arc::new(MemoryCopy::default()),
-            time_notes: None,
-            wrapping: hikyaku_cluster::WrappingKeys::default(),
-            observer: None,
-        };
-        let started = Node::start(settings, parts).await.expect("starts");
-        let listening = raft.serve(own, Arc::new(Founded)).await;
-        listening.expect("listens");
-        started
-    }
-}
+use super::{Expect, bodies, message, queue, send, try_send, up_to, waiting};
 
 async fn start(wires: &Wires, node: u64, disk: &Arc<SimDisk>) -> Arc<Node> {
-    let start = Start {
-        announces: None,
-        founds_groups: true,
-    };
-    start.node(wires, node, disk).await
+    NodeBuilder::founder(wires, node, disk).start().await
 }
 
 pub async fn cluster(wires: &Wires, disks: &[Arc<SimDisk>]) -> Vec<Arc<Node>> {
@@ -198,11 +107,7 @@ async fn a_node_on_an_old_image_gets_new_replicas_and_counts_again() {
     wires.unplug(&address(3));
     gone.stop().await;
     wires.plug(&address(3));
-    let restored = Start {
-        announces: None,
-        founds_groups: false,
-    };
-    let back = restored.node(&wires, 3, &image).await;
+    let back = NodeBuilder::member(&wires, 3, &image).start().await;
     let first = &nodes[0];
     until("it has other replicas, and they vote", || {
         let groups = first.catalogue().groups();

@@ -11,9 +11,10 @@ use hikyaku_cluster::{Clock, ConditionKind, Node, Outgoing, SystemClock, TimeNot
 use hikyaku_metadata::{Attributes, Feature};
 use hikyaku_queue::{Command, Operation, Reply, RequestId};
 use hikyaku_storage::{CrashKind, SimDisk};
+use hikyaku_test_node::NodeBuilder;
 
 use super::{
-    Expect, bodies, message, ordered, queue, queue_with, send, start_at, start_with_queue,
+    Expect, bodies, message, ordered, queue, queue_with, send, start_ready, start_with_queue,
     try_send, up_to,
 };
 
@@ -78,8 +79,10 @@ impl Machine {
     }
 
     async fn start(&self) -> Arc<Node> {
-        let clocks = Arc::clone(&self.clocks);
-        start_at(&self.disk, None, clocks, Some(Arc::clone(&self.notes) as _)).await
+        let mut builder = NodeBuilder::standalone(&self.disk);
+        builder.clock = Arc::clone(&self.clocks) as _;
+        builder.time_notes = Some(Arc::clone(&self.notes) as _);
+        start_ready(builder).await
     }
 
     fn sleep(&self, ms: u64) {

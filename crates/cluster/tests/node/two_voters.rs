@@ -5,11 +5,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{Wires, address};
 
 use super::membership::{join, wait_until_placed};
-use super::network::Wires;
 use super::recovery::{lose, order, receive_all};
-use super::three_nodes::{address, cluster, disks};
+use super::three_nodes::{cluster, disks};
 use super::{message, queue, send};
 
 #[tokio::test(crate = "seeded", start_paused = true)]

@@ -6,15 +6,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use futures_util::stream::BoxStream;
-use hikyaku_cluster::{
-    Clock, MemoryCopy, Node, NodeParts, NodeSettings, PartitionLimits, PeerWallClock,
-};
+use hikyaku_cluster::{Clock, Node};
 use hikyaku_gateway::{Access, Gateway, GatewayConfig, Listener, MetricsSource};
-use hikyaku_metadata::PlacementLimits;
-use hikyaku_raft::{BoxedStream, Identity, Net, Peers, RaftConfig, RaftNode};
-use hikyaku_storage::{Log, LogConfig, SimDisk, Work};
+use hikyaku_raft::Net;
+use hikyaku_storage::{LogConfig, SimDisk};
+use hikyaku_test_node::{NodeBuilder, PausedClock};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
@@ -24,27 +20,7 @@ use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
-use crate::clock::PausedClock;
-
 const PIPE_BYTES: usize = 64 << 10;
-
-/// The network of a single node: no other node can be reached.
-struct NoNetwork;
-
-impl Net for NoNetwork {
-    fn connect(&self, address: String) -> BoxFuture<'static, io::Result<BoxedStream>> {
-        let error = io::Error::new(io::ErrorKind::HostUnreachable, address);
-        Box::pin(std::future::ready(Err(error)))
-    }
-
-    fn listen(
-        &self,
-        address: String,
-    ) -> BoxFuture<'static, io::Result<BoxStream<'static, io::Result<BoxedStream>>>> {
-        let error = io::Error::new(io::ErrorKind::AddrNotAvailable, address);
-        Box::pin(std::future::ready(Err(error)))
-    }
-}
 
 /// The settings that a test may change.
 pub struct Setup {
@@ -110,43 +86,12 @@ impl TestServer {
     }
 
     pub async fn start_as(setup: Setup) -> Self {
-        let disk = Arc::new(SimDisk::new(1));
-        let log = Log::open(disk, setup.log, Work::Task).unwrap();
-        let peers = Peers::new(Arc::new(NoNetwork), Identity::new(7), []);
-        let told = Arc::new(PeerWallClock(Arc::clone(&setup.clock)));
-        let raft = RaftNode::new(RaftConfig::default(), log, peers, told, Work::Task).unwrap();
-        let settings = NodeSettings {
-            node: 7,
-            release: String::new(),
-            cluster_id: 9,
-            copy_of: None,
-            founders: vec![(7, String::new())],
-            contacts: Vec::new(),
-            founds_groups: true,
-            bootstrapped_at_latest_level: true,
-            announces: None,
-            replication: 3,
-            placement: PlacementLimits::default(),
-            partitions: 2,
-            limits: PartitionLimits::default(),
-            memory_bytes: setup.memory_bytes,
-            request_budget: Duration::from_secs(20),
-            election_timeout: RaftConfig::default().election_timeout(),
-            grow_spreads: true,
-            auto_finalize: false,
-            cooldown_ms: setup.cooldown_ms,
-        };
-        let parts = NodeParts {
-            peers: raft.peers().clone(),
-            replicas: Some(Arc::new(raft)),
-            clock: setup.clock,
-            entropy: Arc::new(seeded::fill_bytes),
-            catalogue: Arc::new(MemoryCopy::default()),
-            time_notes: None,
-            wrapping: hikyaku_cluster::WrappingKeys::default(),
-            observer: None,
-        };
-        let node = Node::start(settings, parts).await.unwrap();
+        let mut builder = NodeBuilder::standalone(&Arc::new(SimDisk::new(1)));
+        builder.log = setup.log;
+        builder.clock = setup.clock;
+        builder.settings.memory_bytes = setup.memory_bytes;
+        builder.settings.cooldown_ms = setup.cooldown_ms;
+        let node = builder.start().await;
         let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
         while !node.is_ready() {
             assert!(tokio::time::Instant::now() < deadline, "never ready");

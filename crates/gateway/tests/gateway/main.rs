@@ -4,7 +4,6 @@
 
 mod access;
 mod aws_responses;
-mod clock;
 mod contract;
 mod event_buses;
 mod expired_messages;

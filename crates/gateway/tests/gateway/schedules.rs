@@ -8,10 +8,10 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use hikyaku_cluster::{AuditQuery, Clock};
 use hikyaku_metadata::Limit;
+use hikyaku_test_node::PausedClock;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::clock::PausedClock;
 use crate::contract::outcome::Outcome;
 use crate::contract::scheduler::{steps, wire};
 use crate::harness::{Setup, TestServer};

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use hikyaku_cluster::Clock;
 use hikyaku_storage::LogConfig;
+use hikyaku_test_node::PausedClock;
 use http::request::Builder;
 use serde_json::json;
 use tokio::task::JoinHandle;
@@ -18,7 +19,6 @@ use super::outcome::Outcome;
 use super::table::{Act, Answer, Ask, Case, Dialect, Expected, HttpAnswer, HttpRequest};
 use super::text::Known;
 use super::{json, outcome, query, rows};
-use crate::clock::PausedClock;
 use crate::harness::{self, Setup, TestServer};
 
 const HOST: &str = "queues.example:9324";

@@ -15,14 +15,16 @@ thread_local! {
 }
 
 /// Follows the runtime's paused time, so that a test depends neither on the date nor on the machine's speed.
-struct PausedClock {
+pub struct PausedClock {
     node_start: Instant,
 }
 
-/// The clock of a node that starts now. The wall clocks of all nodes agree.
-pub fn paused_clock() -> Arc<dyn Clock> {
-    let node_start = Instant::now();
-    Arc::new(PausedClock { node_start })
+impl PausedClock {
+    /// The clock of a node that starts now. The wall clocks of all nodes agree.
+    pub fn start() -> Arc<Self> {
+        let node_start = TEST_START.with(|_| Instant::now());
+        Arc::new(Self { node_start })
+    }
 }
 
 impl Clock for PausedClock {
