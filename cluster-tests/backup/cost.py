@@ -6,8 +6,10 @@ are sent, received and deleted. The rate is fixed and below saturation, so that 
 
 import statistics
 import sys
+from pathlib import Path
 
-from servers import BINARY, ROOT_KEY, Cluster, Process, Servers
+from harness import cpu_seconds
+from servers import BINARY, ROOT_KEY, Cluster, Command, Servers
 from workload import BODY_BYTES
 
 ROUNDS = 7
@@ -16,15 +18,15 @@ RATIO_MAX = 1.1
 
 
 def microseconds_per_message(cluster: Cluster, messages: int) -> float:
-    def cpu_seconds() -> float:
-        return sum(process.cpu_seconds() for process in cluster.processes.values())
+    def cluster_cpu_seconds() -> float:
+        return sum(cpu_seconds(Path(f"/proc/{process.child.pid}")) for process in cluster.processes.values())
 
     load = [f"--body-bytes={BODY_BYTES}", f"--rate={messages // SECONDS}", f"--seconds={SECONDS}", "--warm-up=0"]
     command = [BINARY, "bench", f"--endpoint=http://127.0.0.1:{cluster.nodes[0].port}", "--queues=3", *load, "--json"]
-    before = cpu_seconds()
-    bench = Process(cluster.servers, command, AWS_ACCESS_KEY_ID=ROOT_KEY.id, AWS_SECRET_ACCESS_KEY=ROOT_KEY.secret)
+    before = cluster_cpu_seconds()
+    bench = Command(cluster.servers, command, AWS_ACCESS_KEY_ID=ROOT_KEY.id, AWS_SECRET_ACCESS_KEY=ROOT_KEY.secret)
     sent = int(bench.json()["send"]["messages"])
-    return (cpu_seconds() - before) / sent * 1e6
+    return (cluster_cpu_seconds() - before) / sent * 1e6
 
 
 def main(messages: int = 50_000, size: int = 3) -> int:

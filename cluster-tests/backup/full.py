@@ -5,7 +5,7 @@ import sys
 import time
 from pathlib import Path
 
-from servers import Cluster, Process, Servers, Store
+from servers import Cluster, Command, Servers, Store
 from workload import BODY_BYTES, THREADS, Workload, body, depth, in_parallel
 
 MIB = 1 << 20
@@ -25,8 +25,8 @@ def report(text: str) -> None:
     print(text, flush=True)
 
 
-def cost(process: Process) -> str:
-    return f"{process.seconds:.1f} s, peak RSS {process.peak_bytes / MIB:.0f} MiB"
+def cost(command: Command) -> str:
+    return f"{command.seconds:.1f} s, peak RSS {command.peak_bytes / MIB:.0f} MiB"
 
 
 def p99(workload: Workload, start: float, end: float) -> float:

@@ -9,20 +9,18 @@ import re
 import secrets
 import shutil
 import signal
-import socket
-import subprocess
 import tempfile
 import time
 import urllib.parse
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
 from xml.etree import ElementTree
 
 from client import REGION, AccessKey, Client, ResponseError
+from harness import Node, Process, Workspace, free_port, wait_until
 
 BINARY = os.environ["HIKYAKU_BIN"]
-DEADLINE_SECONDS = 60
 COMMAND_SECONDS = 3600
 TENANT = "000000000000"
 ROOT_KEY = AccessKey("AKIDBACKUPTEST", secrets.token_hex(20))
@@ -30,32 +28,8 @@ STORE_KEY = AccessKey("store", secrets.token_hex(20))
 BUCKET = "backups"
 # 127.0.0.1 in /proc/net/tcp, and mapped to IPv6.
 LOOPBACK = {"0100007F", "0000000000000000FFFF00000100007F"}
-# Below the ephemeral range, so that no outgoing connection takes a port before its server starts. Vault also
-# listens on the port after its own. The client suites, which can run at the same time, use lower ports.
-PORTS = iter(secrets.SystemRandom().sample(range(25_000, 30_000, 2), 2_500))
 
-T = TypeVar("T")
-
-
-def eventually(what: str, condition: Callable[[], T], seconds: float = DEADLINE_SECONDS) -> T:
-    """Waits for a true result. Failed requests are retried."""
-    deadline = time.monotonic() + seconds
-    while True:
-        try:
-            if result := condition():
-                return result
-            last = repr(result)
-        except (ConnectionError, ResponseError) as error:
-            last = str(error)
-        assert time.monotonic() < deadline, f"timed out waiting for {what}: {last}"
-        time.sleep(0.05)
-
-
-def free_port() -> int:
-    for port in PORTS:
-        with contextlib.suppress(OSError), socket.create_server(("127.0.0.1", port)):
-            return port
-    raise AssertionError("no free port")
+retry_until = functools.partial(wait_until, interval=0.05, retry_on=(ConnectionError, ResponseError))
 
 
 def files_with(text: str, directory: Path) -> list[Path]:
@@ -68,14 +42,12 @@ def files_with(text: str, directory: Path) -> list[Path]:
     return paths
 
 
-class Servers(contextlib.ExitStack):
-    """A directory, an environment and a sealing key. Closing it kills the processes that were started in it."""
+class Servers(Workspace):
+    """A workspace with a sealing key and an admin token."""
 
     def __init__(self) -> None:
-        super().__init__()
-        signal.signal(signal.SIGTERM, lambda *_: os.kill(os.getpid(), signal.SIGINT))
-        self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="hikyaku-backup-")))
-        self.environment = {"PATH": os.environ["PATH"], "HOME": str(self.directory), "TMPDIR": str(self.directory)}
+        super().__init__("backup")
+        self.environment["TMPDIR"] = str(self.directory)
         self.sealing_key = self.file("sealing.key", secrets.token_hex(64))
         self.admin_token = self.file("admin.token", secrets.token_hex(24))
 
@@ -86,71 +58,49 @@ class Servers(contextlib.ExitStack):
         return path
 
 
-class Process:
-    """A child process with its output in files."""
+class Command(Process):
+    """A command with its standard output apart from its log, its duration and its peak memory."""
 
-    def __init__(self, servers: Servers, command: list[str], **variables: str) -> None:
-        self.command = command
-        self.started = time.monotonic()
-        self.seconds = 0.0
-        self.peak_bytes = 0
-        self.directory = Path(tempfile.mkdtemp(dir=servers.directory))
-        with (self.directory / "output").open("w") as output, (self.directory / "log").open("w") as log:
-            self.child = subprocess.Popen(
-                command,
-                stdin=subprocess.DEVNULL,
-                stdout=output,
-                stderr=log,
-                cwd=self.directory,
-                env=servers.environment | variables,
-                start_new_session=True,
-            )
-        servers.callback(self.kill)
+    logs_stdout = False
+
+    def start(self) -> None:
+        self.started, self.seconds, self.peak_bytes = time.monotonic(), 0.0, 0
+        super().start()
 
     def output(self) -> str:
-        return (self.directory / "output").read_text()
-
-    def log(self) -> str:
-        return (self.directory / "log").read_text()
+        return self.stdout_path.read_text()
 
     def is_running(self) -> bool:
         """Also samples the peak RSS: that of `wait4` would include this process's memory from before the exec."""
-        if self.child.poll() is not None:
+        if not super().is_running():
             return False
+        self.seconds = time.monotonic() - self.started
         if peak := re.search(r"VmHWM:\s+(\d+)", Path(f"/proc/{self.child.pid}/status").read_text()):
             self.peak_bytes = int(peak[1]) * 1024
         return True
 
     def wait(self) -> int:
-        while self.is_running():
-            self.seconds = time.monotonic() - self.started
-            assert self.seconds < COMMAND_SECONDS, f"{self.command} did not finish: {self.log()[-3000:]}"
-            time.sleep(0.01)
+        wait_until(
+            f"{self.command} to exit", lambda: not self.is_running(), COMMAND_SECONDS, interval=0.01, log=self.log
+        )
         return self.child.returncode
 
-    def succeed(self) -> "Process":
+    def succeed(self) -> "Command":
         assert self.wait() == 0, f"{self.command}: {self.output()}{self.log()[-3000:]}"
         return self
 
     def json(self) -> Any:
         return json.loads(self.succeed().output())
 
-    def kill(self) -> None:
-        self.child.kill()
-        self.child.wait()
 
-    def cpu_seconds(self) -> float:
-        fields = Path(f"/proc/{self.child.pid}/stat").read_text().rpartition(")")[2].split()
-        return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
-
-    def assert_listens_on_loopback(self) -> None:
-        sockets = set()
-        for descriptor in Path(f"/proc/{self.child.pid}/fd").iterdir():
-            with contextlib.suppress(FileNotFoundError):
-                sockets.add(os.readlink(descriptor))
-        rows = [line.split() for table in Path("/proc/net").glob("tcp*") for line in table.read_text().splitlines()[1:]]
-        addresses = {row[1].partition(":")[0] for row in rows if row[3] == "0A" and f"socket:[{row[9]}]" in sockets}
-        assert addresses and addresses <= LOOPBACK, f"{self.command[0]} listens on {addresses}"
+def assert_listens_on_loopback(process: Process) -> None:
+    sockets = set()
+    for descriptor in Path(f"/proc/{process.child.pid}/fd").iterdir():
+        with contextlib.suppress(FileNotFoundError):
+            sockets.add(os.readlink(descriptor))
+    rows = [line.split() for table in Path("/proc/net").glob("tcp*") for line in table.read_text().splitlines()[1:]]
+    addresses = {row[1].partition(":")[0] for row in rows if row[3] == "0A" and f"socket:[{row[9]}]" in sockets}
+    assert addresses and addresses <= LOOPBACK, f"{process.command[0]} listens on {addresses}"
 
 
 class Store:
@@ -194,8 +144,8 @@ class Store:
     def location(self, prefix: str) -> str:
         """Waits for the server, which takes seconds to start, on first use."""
         if not self.has_bucket:
-            self.has_bucket = eventually("SeaweedFS", lambda: self.client.s3("PUT", f"/{BUCKET}") is not None)
-            self.process.assert_listens_on_loopback()
+            self.has_bucket = retry_until("SeaweedFS", lambda: self.client.s3("PUT", f"/{BUCKET}") is not None)
+            assert_listens_on_loopback(self.process)
         return f"s3://{BUCKET}/{prefix}"
 
     def versioned_bucket(self, name: str, is_locked: bool) -> str:
@@ -259,8 +209,8 @@ class Vault:
             # A library in Vault would otherwise start a D-Bus daemon that outlives it.
             DBUS_SESSION_BUS_ADDRESS="disabled:",
         )
-        eventually("Vault", lambda: self.call("POST", "sys/mounts/transit", type="transit") is not None)
-        self.process.assert_listens_on_loopback()
+        retry_until("Vault", lambda: self.call("POST", "sys/mounts/transit", type="transit") is not None)
+        assert_listens_on_loopback(self.process)
 
     def call(self, method: str, path: str, /, **members: Any) -> Any:
         client = Client(self.port, ROOT_KEY)
@@ -269,7 +219,7 @@ class Vault:
 
     @contextlib.contextmanager
     def sealed(self) -> Iterator[None]:
-        (key,) = eventually("the unseal key", lambda: re.findall(r"Unseal Key: (\S+)", self.process.output()))
+        (key,) = retry_until("the unseal key", lambda: re.findall(r"Unseal Key: (\S+)", self.process.log()))
         self.call("POST", "sys/seal")
         try:
             yield
@@ -284,12 +234,6 @@ class Vault:
             yield
         finally:
             self.process.child.send_signal(signal.SIGCONT)
-
-
-class Node:
-    def __init__(self, volume: Path) -> None:
-        self.volume = volume
-        self.port, self.peer_port, self.admin_port = free_port(), free_port(), free_port()
 
 
 class Cluster:
@@ -307,38 +251,27 @@ class Cluster:
 
     def __exit__(self, error: type[BaseException] | None, *_: object) -> None:
         for number, process in enumerate(self.processes.values() if error else []):
-            print(f"--- node {number}\n{(process.output() + process.log())[-1500:]}")
+            print(f"--- node {number}\n{process.log()[-1500:]}")
         self.kill()
         shutil.rmtree(self.directory)
 
     def start(self) -> None:
+        flags = [
+            f"--admin-token-file={self.servers.admin_token}",
+            f"--auth-keys={TENANT}:{ROOT_KEY.id}:{ROOT_KEY.secret}",
+            f"--auth-sealing-key-file={self.servers.sealing_key}",
+            f"--cluster-partitions={2 * len(self.nodes)}",
+        ]
         for node in self.nodes:
-            flags: dict[str, object] = {
-                "listen": f"127.0.0.1:{node.port}",
-                "data-dir": node.volume,
-                "admin-listen": f"127.0.0.1:{node.admin_port}",
-                "admin-token-file": self.servers.admin_token,
-                "auth-keys": f"{TENANT}:{ROOT_KEY.id}:{ROOT_KEY.secret}",
-                "auth-sealing-key-file": self.servers.sealing_key,
-                "cluster-partitions": 2 * len(self.nodes),
-                "storage-first-segment-bytes": "1MiB",
-            }
-            if len(self.nodes) > 1:
-                flags["cluster-peer-listen"] = f"127.0.0.1:{node.peer_port}"
-                flags["cluster-peers"] = ",".join(f"127.0.0.1:{it.peer_port}" for it in self.nodes)
-            command = [BINARY, "server", *(f"--{name}={value}" for name, value in flags.items()), *self.flags]
-            self.processes[node] = Process(self.servers, command)
+            self.processes[node] = Process(
+                self.servers, [BINARY, "server", *node.flags(self.nodes), *flags, *self.flags]
+            )
         for node in self.nodes:
-            eventually("a ready node", functools.partial(self.is_ready, node))
-
-    def is_ready(self, node: Node) -> bool:
-        assert self.processes[node].is_running(), self.processes[node].log()
-        Client(node.port, ROOT_KEY).request("GET", "/readyz", b"", {})
-        return True
+            self.processes[node].wait_until("a ready node", node.is_ready)
 
     def kill(self) -> None:
         for process in self.processes.values():
-            process.kill()
+            process.stop()
 
     def client(self, key: AccessKey = ROOT_KEY) -> Client:
         """A client of a random running node."""
@@ -350,8 +283,8 @@ class Cluster:
         address = next(it["address"] for it in self.command("node", "list").json() if it["node"] == leader)
         return next(node for node in self.nodes if address == f"127.0.0.1:{node.peer_port}")
 
-    def command(self, *arguments: str) -> Process:
+    def command(self, *arguments: str) -> Command:
         """Starts an admin command with JSON output. It tries the nodes in the order of `nodes`."""
         addresses = ",".join(f"127.0.0.1:{node.admin_port}" for node in self.nodes)
         flags = [f"--admin={addresses}", f"--token-file={self.servers.admin_token}", "--output=json"]
-        return Process(self.servers, [BINARY, *arguments, *flags])
+        return Command(self.servers, [BINARY, *arguments, *flags])

@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from client import AccessKey, ResponseError
 from proxy import Fault, Request, checksums, once, outage, proxied, truncate
-from servers import Cluster, Servers, Store, Vault, eventually, files_with
+from servers import Cluster, Servers, Store, Vault, files_with, retry_until
 from workload import ATTRIBUTES, MARKER, Workload, body, depth
 
 # The least that the manual says a token needs.
@@ -67,14 +67,14 @@ class Backups(unittest.TestCase):
             request()
 
     def assert_first_delivery(self, tenant: Tenant, cluster: Cluster) -> None:
-        self.assertEqual(eventually("a message", lambda: tenant.receive(cluster)), [(body(tenant.name), "1")])
+        self.assertEqual(retry_until("a message", lambda: tenant.receive(cluster)), [(body(tenant.name), "1")])
 
     def wait_for_problem(self, cluster: Cluster, kind: str) -> None:
         def is_reported() -> bool:
             status = cluster.command("cluster", "status")
             return status.wait() == 3 and kind in json.dumps(json.loads(status.output())["troubles"])
 
-        eventually(f"{kind} in the status", is_reported)
+        retry_until(f"{kind} in the status", is_reported)
 
     def test_a_backup_survives_a_killed_leader_and_restores_into_one_node_and_five(self) -> None:
         with Cluster(self.servers, 3) as cluster:
@@ -160,10 +160,10 @@ class Backups(unittest.TestCase):
                 self.assert_key_unavailable(lambda: tenant.send(cluster))
                 self.wait_for_problem(cluster, "key_service_unreachable")
                 self.assertEqual(depth(cluster.client(tenant.key), tenant.url), 1)
-                eventually("an overdue tick", lambda: time.time() > due + 1)
+                retry_until("an overdue tick", lambda: time.time() > due + 1)
             self.assert_first_delivery(tenant, cluster)
-            (tick,) = eventually("the tick", lambda: cluster.client(tenant.key).receive(ticks))
-            eventually("a healthy status", lambda: cluster.command("cluster", "status").wait() == 0)
+            (tick,) = retry_until("the tick", lambda: cluster.client(tenant.key).receive(ticks))
+            retry_until("a healthy status", lambda: cluster.command("cluster", "status").wait() == 0)
             self.assertEqual((tick["Body"], depth(cluster.client(tenant.key), ticks)), ("due", 1))
 
     def assert_fails(self, cluster: Cluster, line: str, text: str) -> None:
@@ -218,7 +218,7 @@ class Backups(unittest.TestCase):
             self.wait_for_problem(cluster, "status 403")
             self.assert_fails(cluster, "encryption reseal", "cannot use Transit: give every node")
             token_file.write_text(new_token())
-            eventually("a reseal", lambda: cluster.command("encryption", "reseal").wait() == 0)
+            retry_until("a reseal", lambda: cluster.command("encryption", "reseal").wait() == 0)
             self.assertIn("transit", str(cluster.command("encryption", "status").json()["wrapping_keys"]))
             self.assert_first_delivery(tenant, cluster)
 

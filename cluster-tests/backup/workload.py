@@ -13,7 +13,7 @@ from concurrent.futures import ThreadPoolExecutor
 from typing import Any
 
 from client import REGION, Client, ResponseError
-from servers import TENANT, Cluster, Process, Store, eventually
+from servers import TENANT, Cluster, Command, Store, retry_until
 
 STANDARD, FIFO, SUBSCRIBED = QUEUES = "orders", "steps.fifo", "copies"
 TOPIC = f"arn:aws:sns:{REGION}:{TENANT}:events"
@@ -155,12 +155,12 @@ class Workload:
         for thread in threads:
             thread.result()
 
-    def back_up_and_kill_a_leader(self, store: Store, prefix: str, *flags: str) -> Process:
+    def back_up_and_kill_a_leader(self, store: Store, prefix: str, *flags: str) -> Command:
         """Takes a backup under load. Half-way, it kills the node that the command uses, which leads a queue."""
         location = store.location(prefix)
         with self.load(sends_per_second=40):
             sent = len(self.latencies)
-            eventually("the load", lambda: len(self.latencies) > sent + 20)
+            retry_until("the load", lambda: len(self.latencies) > sent + 20)
             # The three queues are on the first three partitions.
             leader = self.cluster.leader_of(2)
             self.cluster.nodes.sort(key=lambda node: node is not leader)
@@ -170,13 +170,13 @@ class Workload:
             # The object that crosses the middle may be the last one of a small backup.
             half = max(size / 4, size / 2 - OBJECT_BYTES)
             backup = self.cluster.command("backup", "create", location, *flags)
-            eventually(
+            retry_until(
                 "half of the backup",
                 lambda: not backup.is_running() or sum(store.objects(prefix).values()) >= half,
                 seconds=3600,
             )
             assert backup.is_running(), f"the backup ended before the kill: {backup.log()}"
-            self.cluster.processes[leader].kill()
+            self.cluster.processes[leader].stop()
             return backup.succeed()
 
     def check_restored(self, cluster: Cluster) -> int:

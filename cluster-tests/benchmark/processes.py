@@ -15,10 +15,10 @@ from pathlib import Path
 from types import FrameType
 from typing import IO
 
+from harness import cpu_seconds
+
 Command = Sequence[str | Path]
 
-# Below Linux's ephemeral ports, so that no outgoing connection takes one before its server listens.
-PORTS = range(21000, 22000)
 START_TIMEOUT_SECONDS = 180
 STOP_SIGNALS = (signal.SIGINT, signal.SIGTERM, signal.SIGHUP)
 
@@ -99,17 +99,6 @@ def run_tool(command: Command, directory: Path | None = None) -> None:
             raise BenchmarkError(f"{command[0]} failed with status {process.returncode}")
 
 
-def free_ports(count: int) -> list[int]:
-    ports = []
-    for port in PORTS:
-        with socket.socket() as probe, suppress(OSError):
-            probe.bind(("127.0.0.1", port))
-            ports.append(port)
-        if len(ports) == count:
-            return ports
-    raise BenchmarkError(f"fewer than {count} ports are free from {PORTS.start} to {PORTS.stop - 1}")
-
-
 def are_listening(ports: Sequence[int]) -> bool:
     try:
         for port in ports:
@@ -117,13 +106,6 @@ def are_listening(ports: Sequence[int]) -> bool:
     except OSError:
         return False
     return True
-
-
-def cpu_seconds(task: Path) -> float:
-    """The CPU time of the process or thread with this directory in /proc."""
-    # The name of the program, in parentheses, may contain spaces.
-    fields = (task / "stat").read_text().rsplit(")", 1)[1].split()
-    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
 
 @dataclass(frozen=True)

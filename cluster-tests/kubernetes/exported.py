@@ -2,16 +2,17 @@
 
 import contextlib
 import re
-import socket
 import ssl
 import subprocess
 import tempfile
-import time
 import urllib.request
 from collections.abc import Iterator
 from pathlib import Path
 
 import boto3
+
+from harness import free_ports, wait_until
+from processes import running
 
 START_SECONDS = 30
 
@@ -75,29 +76,13 @@ def serving(binary: Path, folder: Path) -> Iterator[tuple[int, int]]:
         "cluster-tls-ca-file": folder / "tls.crt",
     }
     command = [str(binary), "server", *(f"--{name}={value}" for name, value in flags.items())]
-    with (folder / "log").open("w") as log:
-        server = subprocess.Popen(command, env={}, stdout=log, stderr=log)
-    try:
-        context = ssl.create_default_context(cafile=str(folder / "tls.crt"))
-        end = time.monotonic() + START_SECONDS
-        while True:
-            try:
-                urllib.request.urlopen(f"https://localhost:{port}/readyz", timeout=2, context=context).close()
-                break
-            except OSError as error:
-                if server.poll() is not None or time.monotonic() > end:
-                    raise RuntimeError((folder / "log").read_text()) from error
-                time.sleep(0.1)
+    context = ssl.create_default_context(cafile=str(folder / "tls.crt"))
+
+    def is_ready() -> bool:
+        with urllib.request.urlopen(f"https://localhost:{port}/readyz", timeout=2, context=context):
+            return True
+
+    with running(command, folder / "log", {}) as server:
+        wait_until("the server", lambda: server.poll() is not None or is_ready(), START_SECONDS, retry_on=(OSError,))
+        assert server.poll() is None, "the server exited"
         yield port, admin
-    finally:
-        server.kill()
-        server.wait()
-
-
-def free_ports(count: int) -> list[int]:
-    """Ports of the loopback that nothing listens on."""
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for one in sockets:
-            one.bind(("127.0.0.1", 0))
-        return [one.getsockname()[1] for one in sockets]

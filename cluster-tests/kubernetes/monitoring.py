@@ -19,7 +19,7 @@ from typing import Any
 
 import yaml
 
-from exported import free_ports
+from harness import free_ports
 from processes import aws_client, expect, run, running, sqs
 
 CHART = Path(__file__).resolve().parents[2] / "helm/hikyaku"

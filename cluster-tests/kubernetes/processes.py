@@ -2,12 +2,13 @@
 
 import contextlib
 import subprocess
-import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import boto3
+
+from harness import wait_until
 
 WAIT_SECONDS = 90
 
@@ -38,17 +39,14 @@ def running(
 
 def expect(what: str, observe: Callable[[], object], wanted: object = True) -> None:
     """Waits until `observe` returns `wanted`. Failed connections and commands are retried."""
-    deadline = time.monotonic() + WAIT_SECONDS
-    while True:
-        try:
-            seen = observe()
-        except (OSError, AssertionError) as error:
-            seen = error
-        if seen == wanted:
-            print(f"ok    {what}", flush=True)
-            return
-        assert time.monotonic() < deadline, f"{what}: expected {wanted}, got {seen}"
-        time.sleep(0.25)
+
+    def is_as_wanted() -> bool:
+        seen = observe()
+        assert seen == wanted, f"expected {wanted}, got {seen}"
+        return True
+
+    wait_until(what, is_as_wanted, WAIT_SECONDS, interval=0.25, retry_on=(OSError, AssertionError))
+    print(f"ok    {what}", flush=True)
 
 
 def aws_client(service: str, endpoint: str) -> Any:

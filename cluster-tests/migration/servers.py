@@ -1,18 +1,11 @@
 """Temporary servers on loopback for the tests of migration: Hikyaku clusters and moto."""
 
-import contextlib
-import http.client
 import os
-import signal
-import socket
-import subprocess
 import sys
-import tempfile
-import time
-from pathlib import Path
 
 import boto3
 from botocore.config import Config
+from harness import Node, Process, free_port, wait_until
 
 BINARY = os.environ["HIKYAKU_BIN"]
 IS_FULL = "MIGRATION_FULL" in os.environ
@@ -28,85 +21,15 @@ run_simple("127.0.0.1", int(sys.argv[1]), DomainDispatcherApplication(create_bac
 """
 
 
-def eventually(what, condition):
-    deadline = time.monotonic() + DEADLINE_SECONDS
-    while not condition():
-        assert time.monotonic() < deadline, f"timed out waiting for {what}"
-        time.sleep(0.1)
-
-
-def free_addresses(count):
-    with contextlib.ExitStack() as stack:
-        listeners = [stack.enter_context(socket.create_server(("127.0.0.1", 0))) for _ in range(count)]
-        return [f"127.0.0.1:{listener.getsockname()[1]}" for listener in listeners]
-
-
-class Workspace(contextlib.ExitStack):
-    """The home directory of the processes, which are killed when it is closed."""
-
-    def __init__(self):
-        super().__init__()
-        self.home = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="hikyaku-migration-")))
-        (self.home / ".aws").mkdir()
-        self.environment = {"PATH": os.environ["PATH"], "HOME": str(self.home)}
-
-    def run(self, *arguments, text="", code=0, **variables):
-        done = subprocess.run(
-            [BINARY, *arguments],
-            input=text,
-            capture_output=True,
-            encoding="utf-8",
-            env=self.environment | variables,
-            timeout=DEADLINE_SECONDS,
-            check=False,
-        )
-        assert done.returncode == code, f"{arguments} exited with {done.returncode}: {done.stdout}{done.stderr}"
-        return done
-
-
-class Process:
-    """A child process that can be started again, with its output in a file."""
-
-    def __init__(self, workspace, command, **variables):
-        self.command, self.environment = command, workspace.environment | variables
-        self.path = Path(tempfile.mkdtemp(dir=workspace.home)) / "log"
-        self.start()
-        workspace.callback(self.stop)
-
-    def start(self):
-        with self.path.open("a") as log:
-            self.child = subprocess.Popen(
-                self.command,
-                stdin=subprocess.DEVNULL,
-                stdout=log,
-                stderr=log,
-                cwd=self.path.parent,
-                env=self.environment,
-            )
-
-    def log(self):
-        return self.path.read_text()
-
-    def wait_for(self, what, condition):
-        eventually(what, lambda: self.child.poll() is not None or condition())
-        assert self.child.poll() is None, self.log()
-
-    def wait(self):
-        return self.child.wait(DEADLINE_SECONDS)
-
-    def stop(self, number=signal.SIGKILL):
-        self.child.send_signal(number)
-        return self.wait()
-
-
 class Server:
     """An endpoint with an AWS profile of its name. Each has its own key, region and account."""
 
-    def __init__(self, workspace, name, address, region, account):
-        self.name, self.url, self.region, self.account = name, f"http://{address}", region, account
+    def __init__(self, workspace, name, port, region, account):
+        self.name, self.url, self.region, self.account = name, f"http://127.0.0.1:{port}", region, account
         self.key = f"AKID{name.upper()}"
         settings = {"endpoint_url": self.url, "aws_access_key_id": self.key, "aws_secret_access_key": SECRET}
-        with (workspace.home / ".aws/config").open("a") as config:
+        (workspace.directory / ".aws").mkdir(exist_ok=True)
+        with (workspace.directory / ".aws/config").open("a") as config:
             config.write(f"[profile {name}]\nregion = {region}\n")
             config.writelines(f"{key} = {value}\n" for key, value in settings.items())
         self.sqs, self.sns = (
@@ -151,57 +74,42 @@ class Server:
                 messages.extend(batch)
             return self.depth(name) == 0
 
-        eventually("an empty queue", is_drained)
+        wait_until("an empty queue", is_drained, DEADLINE_SECONDS)
         return messages
 
 
 class Moto(Server):
     def __init__(self, workspace):
-        [address] = free_addresses(1)
-        super().__init__(workspace, "moto", address, "eu-west-1", "123456789012")
-        process = Process(workspace, [sys.executable, "-c", MOTO, address.split(":")[1]])
-        process.wait_for("moto", lambda: "Running on" in process.log())
+        port = free_port()
+        super().__init__(workspace, "moto", port, "eu-west-1", "123456789012")
+        process = Process(workspace, [sys.executable, "-c", MOTO, str(port)])
+        process.wait_until("moto", lambda: "Running on" in process.log())
 
 
 class Cluster(Server):
     def __init__(self, workspace, name, region, account, size=1):
-        addresses = free_addresses(3 * size)
-        self.addresses, peers, admins = addresses[::3], addresses[1::3], addresses[2::3]
-        super().__init__(workspace, name, addresses[0], region, account)
-        token = workspace.home / "token"
+        self.nodes = [Node(workspace.directory / f"{name}-{number}") for number in range(size)]
+        super().__init__(workspace, name, self.nodes[0].port, region, account)
+        token = workspace.directory / "token"
         token.write_text(SECRET)
-        self.admin = [f"--admin={admins[0]}", f"--token-file={token}", f"--tenant={account}"]
-        self.nodes = []
-        for address, peer, admin in zip(self.addresses, peers, admins, strict=True):
-            flags = {
-                "listen": address,
-                "admin-listen": admin,
-                "admin-token-file": token,
-                "data-dir": "data",
-                "region": region,
-                "auth-keys": f"{account}:{self.key}:{SECRET}",
-                "auth-strict-region": "true",
-                "cluster-partitions": size,
-                "storage-first-segment-bytes": "1MiB",
-            }
-            if size > 1:
-                flags |= {"cluster-peer-listen": peer, "cluster-peers": ",".join(peers)}
-            arguments = (f"--{flag}={value}" for flag, value in flags.items())
-            self.nodes.append(Process(workspace, [os.environ["HIKYAKU_SERVER_BIN"], "server", *arguments]))
-        self.nodes[0].wait_for("a ready cluster", self.is_ready)
-
-    def is_ready(self):
-        connection = http.client.HTTPConnection(self.addresses[0], timeout=DEADLINE_SECONDS)
-        with contextlib.suppress(OSError), contextlib.closing(connection):
-            connection.request("GET", "/readyz")
-            return connection.getresponse().status == 200
-        return False
+        self.admin = [f"--admin=127.0.0.1:{self.nodes[0].admin_port}", f"--token-file={token}", f"--tenant={account}"]
+        command = [
+            os.environ["HIKYAKU_SERVER_BIN"],
+            "server",
+            f"--admin-token-file={token}",
+            f"--region={region}",
+            f"--auth-keys={account}:{self.key}:{SECRET}",
+            "--auth-strict-region=true",
+            f"--cluster-partitions={size}",
+        ]
+        self.processes = [Process(workspace, command + node.flags(self.nodes)) for node in self.nodes]
+        self.processes[0].wait_until("a ready cluster", self.nodes[0].is_ready)
 
     def stop(self):
-        for node in self.nodes:
-            node.stop()
+        for process in self.processes:
+            process.stop()
 
     def start(self):
-        for node in self.nodes:
-            node.start()
-        self.nodes[0].wait_for("a ready cluster", self.is_ready)
+        for process in self.processes:
+            process.start()
+        self.processes[0].wait_until("a ready cluster", self.nodes[0].is_ready)

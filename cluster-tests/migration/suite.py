@@ -7,7 +7,8 @@ import time
 import unittest
 from urllib.request import urlopen
 
-from servers import BINARY, IS_FULL, SECRET, Cluster, Moto, Process, Workspace
+from harness import Process, Workspace
+from servers import BINARY, DEADLINE_SECONDS, IS_FULL, SECRET, Cluster, Moto
 
 UNTIL_EMPTY = ["--until-empty", "--empty-for=1"]
 TRACE = "Root=1-5759e988-bd862e3fe1be46a994272793"
@@ -60,7 +61,7 @@ def allow_policy(server):
 
 class Case(unittest.TestCase):
     def setUp(self):
-        self.workspace = Workspace()
+        self.workspace = Workspace("migration", DEADLINE_SECONDS)
         # An interrupt skips the cleanups of a test.
         atexit.register(self.workspace.close)
         self.addCleanup(self.workspace.close)
@@ -71,8 +72,11 @@ class Case(unittest.TestCase):
     def clusters(self, size=1):
         return Cluster(self.workspace, "old", "us-west-2", "111111111111", size), self.cluster(size)
 
+    def hikyaku(self, *arguments, **options):
+        return self.workspace.run(BINARY, *arguments, seconds=DEADLINE_SECONDS, **options)
+
     def at(self, server, *arguments, text=""):
-        return self.workspace.run(*arguments, f"--endpoint-url={server.url}", text=text, AWS_PROFILE=server.name)
+        return self.hikyaku(*arguments, f"--endpoint-url={server.url}", text=text, AWS_PROFILE=server.name)
 
     def check(self, sent, received):
         """Nothing is lost or changed, and each group arrives once and in order."""
@@ -104,10 +108,10 @@ class BetweenClusters(Case):
             victims = [process, new, process, old] * rounds
             for step, victim in enumerate(victims, 1):
                 due = count * step // (len(victims) + 4)
-                process.wait_for("progress", lambda queue=queue, due=due: new.depth(queue) >= due)
+                process.wait_until("progress", lambda queue=queue, due=due: new.depth(queue) >= due)
                 victim.stop()
                 victim.start()
-            process.wait_for("an empty source", lambda queue=queue: old.depth(queue) == 0)
+            process.wait_until("an empty source", lambda queue=queue: old.depth(queue) == 0)
             seconds = time.monotonic() - began
             process.stop()
             received = new.drain(queue)
@@ -122,7 +126,7 @@ class BetweenClusters(Case):
             sent = ledger(queue, 40, 2)
             sent[4]["MessageBody"] += "x" * 2000
             old.send(queue, sent)
-            done = self.workspace.run(*shovel(old, new, queue), *UNTIL_EMPTY, code=3)
+            done = self.hikyaku(*shovel(old, new, queue), *UNTIL_EMPTY, code=3)
             self.assertEqual(done.stdout, f"{40 - len(remaining)} moved, 1 rejected\n")
             self.assertEqual(old.depth(queue, ["NotVisible"]), 0)
             left = old.drain(queue)
@@ -139,7 +143,7 @@ class BetweenClusters(Case):
         for message in sent:
             message["MessageBody"] += "x" * 12_000
         old.send("plain", sent)
-        self.workspace.run(*shovel(old, new, "plain"), *UNTIL_EMPTY)
+        self.hikyaku(*shovel(old, new, "plain"), *UNTIL_EMPTY)
         with urlopen(f"{new.url}/metrics", timeout=30) as page:
             self.assertIn('requests_total{action="SendMessageBatch",code="OK"} 3\n', page.read().decode())
         self.check(sent, new.drain("plain"))
@@ -150,7 +154,7 @@ class BetweenClusters(Case):
             server.create_queue("orders.fifo", **{"Hikyaku.MaximumBatchSize": "1000"})
         sent = ledger("orders.fifo", 30, groups=1)
         old.send("orders.fifo", sent)
-        self.workspace.run(*shovel(old, new, "orders.fifo"), *UNTIL_EMPTY)
+        self.hikyaku(*shovel(old, new, "orders.fifo"), *UNTIL_EMPTY)
         with urlopen(f"{old.url}/metrics", timeout=30) as page:
             self.assertIn('requests_total{action="DeleteMessageBatch",code="OK"} 3\n', page.read().decode())
         self.check(sent, new.drain("orders.fifo"))
@@ -160,14 +164,14 @@ class BetweenClusters(Case):
         for server in (old, new):
             server.create_queue("plain")
         process = Process(self.workspace, [BINARY, *shovel(old, new, "plain"), "--concurrency=1"])
-        process.wait_for("the start", lambda: "shovel started" in process.log())
+        process.wait_until("the start", lambda: "shovel started" in process.log())
         new.stop()
         sent = ledger("plain", 50)
         old.send("plain", sent)
-        process.wait_for("a warning", lambda: "retrying" in process.log() and "progress" in process.log())
+        process.wait_until("a warning", lambda: "retrying" in process.log() and "progress" in process.log())
         self.assertGreaterEqual(old.depth("plain", [""]), 40)
         new.start()
-        process.wait_for("an empty source", lambda: old.depth("plain") == 0)
+        process.wait_until("an empty source", lambda: old.depth("plain") == 0)
         self.assertEqual(process.stop(signal.SIGTERM), 0)
         self.check(sent, new.drain("plain"))
 
@@ -180,8 +184,8 @@ class BetweenClusters(Case):
             server.send("plain", [{"MessageBody": body, "DelaySeconds": delay}])
         variables = {"AWS_ACCESS_KEY_ID": server.key, "AWS_SECRET_ACCESS_KEY": SECRET, "AWS_REGION": server.region}
         command = ["shovel", "--from=plain", "--to=ordered.fifo", *UNTIL_EMPTY]
-        self.assertIn("no endpoint", self.workspace.run(*command, code=1, **variables).stderr)
-        self.workspace.run(*command, AWS_ENDPOINT_URL_SQS=server.url, **variables)
+        self.assertIn("no endpoint", self.hikyaku(*command, code=1, **variables).stderr)
+        self.hikyaku(*command, AWS_ENDPOINT_URL_SQS=server.url, **variables)
         self.assertEqual([message["Body"] == body for message in server.drain("ordered.fifo")], [True] * 3)
 
     def test_a_wrong_destination_fails_and_leaves_the_messages_visible(self):
@@ -192,7 +196,7 @@ class BetweenClusters(Case):
         variables = {"AWS_ACCESS_KEY_ID": "other", "AWS_SECRET_ACCESS_KEY": "other", "AWS_REGION": "other"}
 
         def error(destination):
-            return self.workspace.run(*shovel(old, destination, "plain"), code=1, **variables).stderr
+            return self.hikyaku(*shovel(old, destination, "plain"), code=1, **variables).stderr
 
         self.assertIn("the same queue", error(old))
         self.assertIn("destination: GetQueueUrl failed", error(new))
@@ -226,7 +230,7 @@ class BetweenClusters(Case):
             keys | {"AWS_ENDPOINT_URL": server.url},
             keys | {"AWS_ENDPOINT_URL_SQS": server.url},
         ):
-            done = self.workspace.run("worker", "missing", "--", "true", code=1, **variables)
+            done = self.hikyaku("worker", "missing", "--", "true", code=1, **variables)
             self.assertIn("NonExistentQueue", done.stderr)
 
 
@@ -243,7 +247,7 @@ class WithMoto(Case):
                 del message["MessageSystemAttributes"]
             moto.send(queue, sent)
             for source, destination in ((moto, cluster), (cluster, moto)):
-                self.workspace.run(*shovel(source, destination, queue), "--concurrency=1", *UNTIL_EMPTY)
+                self.hikyaku(*shovel(source, destination, queue), "--concurrency=1", *UNTIL_EMPTY)
                 self.assertEqual((source.depth(queue), destination.depth(queue)), (0, count))
             self.check(sent, moto.drain(queue))
 
@@ -253,11 +257,11 @@ class WithMoto(Case):
         exported = self.at(moto, "export")
         self.assertIn("protocol email is not supported", exported.stderr)
         apply = ["apply", "--file=-", *cluster.admin]
-        self.workspace.run(*apply, "--dry-run", text=exported.stdout)
-        self.workspace.run(*apply, text=exported.stdout + "[bad]\nDeadLetterQueue = 'missing'", code=1)
+        self.hikyaku(*apply, "--dry-run", text=exported.stdout)
+        self.hikyaku(*apply, text=exported.stdout + "[bad]\nDeadLetterQueue = 'missing'", code=1)
         self.assertFalse(cluster.sqs.list_queues().get("QueueUrls"))
-        self.workspace.run(*apply, text=exported.stdout)
-        self.assertIn("no changes", self.workspace.run(*apply, text=exported.stdout).stderr)
+        self.hikyaku(*apply, text=exported.stdout)
+        self.assertIn("no changes", self.hikyaku(*apply, text=exported.stdout).stderr)
         self.check_definitions(cluster)
 
         for topic in moto.sns.list_topics()["Topics"]:
@@ -311,5 +315,4 @@ class WithMoto(Case):
 
 
 if __name__ == "__main__":
-    signal.signal(signal.SIGTERM, signal.default_int_handler)
     unittest.main(verbosity=2)

@@ -9,7 +9,8 @@ import statistics
 import sys
 import time
 
-from servers import BINARY, Relay, Servers, eventually
+from harness import wait_until
+from servers import BINARY, Relay, Servers
 
 GROUPS = 1_000
 BODY_BYTES = 1_000
@@ -22,7 +23,7 @@ def bench_rate(servers: Servers) -> float:
     load = ["--phase=sends", "--fifo", f"--groups={GROUPS}", "--batch=10", f"--body-bytes={BODY_BYTES}"]
     timing = [f"--seconds={SECONDS}", "--warm-up=1"]
     report = servers.run(BINARY, "bench", "--endpoint", servers.endpoint, *load, *timing, "--json")
-    return float(json.loads(report)["send"]["messages_per_second"])
+    return float(json.loads(report.stdout)["send"]["messages_per_second"])
 
 
 def relay_rate(servers: Servers, table: str, rows: int) -> float:
@@ -33,10 +34,9 @@ def relay_rate(servers: Servers, table: str, rows: int) -> float:
         INSERT INTO {table} (destination, group_id, body)
         SELECT '{table}.fifo', n % {GROUPS}, rpad(n::text, {BODY_BYTES}, 'x') FROM generate_series(1, {rows}) n""")
     relay = Relay(servers, table)
-    servers.callback(relay.stop)
     relay.wait_for("became the active relay")
     start = time.monotonic()
-    eventually("all sends", lambda: (relay.metric("sent_total") or 0) >= rows)
+    wait_until("all sends", lambda: (relay.metric("sent_total") or 0) >= rows)
     relay.stop(signal.SIGTERM)
     seconds = time.monotonic() - start
     assert (servers.sql(f"SELECT count(*) FROM {table}"), servers.depth(queue)) == ("0", rows)

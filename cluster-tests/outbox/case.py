@@ -3,7 +3,8 @@
 import unittest
 from typing import Any
 
-from servers import Relay, Servers, Session, eventually
+from harness import wait_until
+from servers import Relay, Servers, Session
 
 ACTIVE = "became the active relay"
 STANDBY = "standing by"
@@ -42,7 +43,7 @@ class Case(unittest.TestCase):
 
     def wait_for_rows(self, count: int, condition: str = "true") -> None:
         query = f"SELECT count(*) FROM {self.table} WHERE {condition}"
-        eventually(f"{count} rows where {condition}", lambda: sql(query) == str(count))
+        wait_until(f"{count} rows where {condition}", lambda: sql(query) == str(count))
 
     def assert_rejected(self, reason: str, *flags: str, status: int = 1, **variables: str) -> None:
         relay = self.relay(*flags, **variables)

@@ -1,22 +1,22 @@
 """How the relay reaches its servers: libpq's options, several hosts, PgBouncer and failovers."""
 
-import signal
 import socket
 
 from case import ACTIVE, STANDBY, Case, by_group, numbers, servers, sql
-from servers import PASSWORD, PgBouncer, Replica, eventually
+from harness import wait_until
+from servers import PASSWORD, PgBouncer, Replica
 
 
 class Connections(Case):
     def replica(self) -> Replica:
         replica = Replica(servers)
-        self.addCleanup(replica.stop, signal.SIGINT)
+        self.addCleanup(replica.stop)
         return replica
 
     def assert_relayed_once(self, queue: str, url: str) -> None:
         rows = f"SELECT '{self.table}', n % 10, n FROM generate_series(1, 300) n"
         sql(f"INSERT INTO {self.table} (destination, group_id, body) {rows}", url)
-        eventually("an empty table", lambda: sql(f"SELECT count(*) FROM {self.table}", url) == "0")
+        wait_until("an empty table", lambda: sql(f"SELECT count(*) FROM {self.table}", url) == "0")
         self.assertCountEqual([message["Body"] for message in servers.drain(queue)], numbers(300))
 
     def test_one_relay_is_active_after_pgbouncer_moves_to_a_promoted_replica(self) -> None:
@@ -31,7 +31,7 @@ class Connections(Case):
         pgbouncer.configure(replica.port)
         sql("RELOAD", pgbouncer.url.removesuffix("postgres") + "pgbouncer")
         locks = "SELECT 1 FROM pg_locks WHERE locktype = 'advisory' AND mode = 'ExclusiveLock'"
-        eventually("a lock on the new primary", lambda: sql(locks, replica.url))
+        wait_until("a lock on the new primary", lambda: sql(locks, replica.url))
         self.assert_relayed_once(queue, replica.url)
         first.wait_for("lost the table's lock")
         self.assertEqual(first.metric("active") + second.metric("active"), 1)
@@ -76,15 +76,15 @@ class Connections(Case):
         sql(f"CREATE USER revoked PASSWORD '{PASSWORD}'; GRANT ALL ON revoked TO revoked")
         relay = self.relay(DATABASE_URL=servers.url.replace("app@", "revoked@"))
         relay.wait_for(ACTIVE)
-        eventually("a measurement", lambda: relay.metric("oldest_row_age_seconds") == 0)
+        wait_until("a measurement", lambda: relay.metric("oldest_row_age_seconds") == 0)
         sql("ALTER USER revoked NOLOGIN")
         sql("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE usename = 'revoked'")
         relay.wait_for("not permitted to log in")
         self.assertRegex(relay.log(), "ERROR.*not permitted to log in")
-        eventually("a growing age", lambda: relay.metric("oldest_row_age_seconds") > 1)
+        wait_until("a growing age", lambda: relay.metric("oldest_row_age_seconds") > 1)
         self.assertEqual((relay.status("/livez"), relay.status("/readyz")), (200, 503))
         sql("ALTER USER revoked LOGIN")
-        eventually("the recovery", lambda: relay.metric("oldest_row_age_seconds") == 0)
+        wait_until("the recovery", lambda: relay.metric("oldest_row_age_seconds") == 0)
 
     def test_a_ready_standby_takes_over_with_the_lock_of_release_0_9(self) -> None:
         queue = self.create("handover")
@@ -92,7 +92,7 @@ class Connections(Case):
         earlier = self.session("BEGIN; SELECT pg_advisory_xact_lock(x'68696b79'::int, 'handover'::regclass::oid::int)")
         relay = self.relay()
         relay.wait_for(STANDBY)
-        eventually("readiness", lambda: relay.status("/readyz") == 200)
+        wait_until("readiness", lambda: relay.status("/readyz") == 200)
         earlier.sql("ROLLBACK")
         self.wait_for_rows(0)
         self.assertEqual(by_group(servers.drain(queue)), {"a": numbers(3)})

@@ -3,13 +3,13 @@
 The rounds alternate. Start it with `run BINARY --old-snapshot`.
 """
 
-import os
 import statistics
 import sys
 import time
 from pathlib import Path
 
-from servers import Relay, Servers, Session, eventually
+from harness import cpu_seconds, wait_until
+from servers import Relay, Servers, Session
 
 DEAD_ROWS = 1_000_000
 ROWS = 1_000
@@ -29,15 +29,14 @@ def rate(servers: Servers, relay: Relay, table: str, url: str) -> float:
     servers.sql(insert(table, ROWS), url)
     start = time.monotonic()
     for part in range(1, 11):
-        eventually("sends", lambda part=part: relay.metric("sent_total") >= before + ROWS * part / 10)
+        wait_until("sends", lambda part=part: relay.metric("sent_total") >= before + ROWS * part / 10)
     return ROWS / (time.monotonic() - start)
 
 
-def cpu_seconds(servers: Servers, table: str) -> float:
+def backend_cpu_seconds(servers: Servers, table: str) -> float:
     """Of the PostgreSQL processes that serve a table's relay."""
     pids = servers.sql(f"SELECT pid FROM pg_stat_activity WHERE application_name = '{table}'").split()
-    ticks = (int(field) for pid in pids for field in Path(f"/proc/{pid}/stat").read_text().split()[13:15])
-    return sum(ticks) / os.sysconf("SC_CLK_TCK")
+    return sum(cpu_seconds(Path("/proc", pid)) for pid in pids)
 
 
 def main() -> int:
@@ -51,7 +50,6 @@ def main() -> int:
         for table, url in urls.items():
             servers.create_table(table, url)
             relays[table] = Relay(servers, table, DATABASE_URL=f"{url}&application_name={table}")
-            servers.callback(relays[table].stop)
             relays[table].wait_for("became the active relay")
         snapshot = Session(servers)
         servers.callback(snapshot.close)
@@ -62,10 +60,10 @@ def main() -> int:
             usual, bloated = (rate(servers, relays[table], table, url) for table, url in urls.items())
             ratios.append(bloated / usual)
             print(f"usual {usual:,.0f} rows/s, bloated {bloated:,.0f} rows/s, ratio {ratios[-1]:.2f}", flush=True)
-        before = {table: cpu_seconds(servers, table) for table in urls}
+        before = {table: backend_cpu_seconds(servers, table) for table in urls}
         time.sleep(IDLE_SECONDS)
         for table, seconds in before.items():
-            print(f"polling, {table}: {(cpu_seconds(servers, table) - seconds) / IDLE_SECONDS:.1%} of a core")
+            print(f"polling, {table}: {(backend_cpu_seconds(servers, table) - seconds) / IDLE_SECONDS:.1%} of a core")
     print(f"median ratio {statistics.median(ratios):.2f}, target {TARGET}")
     return int(statistics.median(ratios) < TARGET)
 

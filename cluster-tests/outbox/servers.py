@@ -7,46 +7,21 @@ import json
 import os
 import shutil
 import signal
-import socket
 import subprocess
 import sys
-import tempfile
 import threading
-import time
 import urllib.parse
-from collections.abc import Callable
-from pathlib import Path
-from typing import Any, TypeVar
+from typing import Any
+
+from harness import DEADLINE_SECONDS, Process, Workspace, free_port, free_ports, http_status, wait_until
 
 BINARY = os.environ["HIKYAKU_BIN"]
 PASSWORD = "s3cret p@ss/word"
-DEADLINE_SECONDS = 60
 AUTHORIZATION = (
     "AWS4-HMAC-SHA256 Credential=any/20260101/us-east-1/{}/aws4_request, SignedHeaders=host, Signature=" + "0" * 64
 )
 # PostgreSQL and PgBouncer do not run as root.
 OWNER = "nobody" if os.geteuid() == 0 else None
-
-T = TypeVar("T")
-
-
-def eventually(what: str, condition: Callable[[], T]) -> T:
-    deadline = time.monotonic() + DEADLINE_SECONDS
-    while not (result := condition()):
-        if time.monotonic() > deadline:
-            raise AssertionError(f"timed out waiting for {what}")
-        time.sleep(0.03)
-    return result
-
-
-def free_port() -> int:
-    with socket.create_server(("127.0.0.1", 0)) as listener:
-        return int(listener.getsockname()[1])
-
-
-def is_listening(port: int) -> bool:
-    with socket.socket() as client:
-        return client.connect_ex(("127.0.0.1", port)) == 0
 
 
 def request(port: int, method: str, path: str, body: str | None = None, **headers: str) -> str:
@@ -56,39 +31,6 @@ def request(port: int, method: str, path: str, body: str | None = None, **header
         text = response.read().decode()
         assert response.status == 200, text
         return text
-
-
-class Process:
-    """A child process with its output in a file."""
-
-    def __init__(self, servers: "Servers", command: list[str], user: str | None = None, **variables: str) -> None:
-        descriptor, path = tempfile.mkstemp(dir=servers.directory, suffix=".log")
-        self.path = Path(path)
-        self.child = subprocess.Popen(
-            command,
-            stdin=subprocess.DEVNULL,
-            stdout=descriptor,
-            stderr=descriptor,
-            cwd=servers.directory,
-            env=servers.environment | variables,
-            user=user,
-            start_new_session=True,
-        )
-        os.close(descriptor)
-
-    def log(self) -> str:
-        return self.path.read_text()
-
-    def wait_for(self, text: str) -> None:
-        eventually(f"{text!r} in the log", lambda: self.child.poll() is not None or text in self.log())
-        assert text in self.log(), self.log()
-
-    def wait(self) -> int:
-        return self.child.wait(DEADLINE_SECONDS)
-
-    def stop(self, number: int = signal.SIGKILL) -> int:
-        self.child.send_signal(number)
-        return self.wait()
 
 
 class Relay(Process):
@@ -104,10 +46,7 @@ class Relay(Process):
         return next((float(line.split()[1]) for line in lines if line.startswith(f"hikyaku_outbox_{name} ")), None)
 
     def status(self, path: str) -> int:
-        connection = http.client.HTTPConnection("127.0.0.1", self.metrics_port, timeout=DEADLINE_SECONDS)
-        with contextlib.closing(connection):
-            connection.request("GET", path)
-            return connection.getresponse().status
+        return http_status(self.metrics_port, path)
 
 
 class Session:
@@ -136,7 +75,6 @@ class PgBouncer(Process):
         (servers.directory / "users").write_text(f'"app" "{PASSWORD}"\n')
         self.configure(servers.database_port)
         super().__init__(servers, ["pgbouncer", str(self.settings)], OWNER)
-        servers.callback(self.stop)
         self.wait_for("process up")
 
     def configure(self, database_port: int) -> None:
@@ -148,7 +86,12 @@ class PgBouncer(Process):
         )
 
 
-class Replica(Process):
+class Postgres(Process):
+    # A fast shutdown, which also ends the backends.
+    stop_signal = signal.SIGINT
+
+
+class Replica(Postgres):
     """A streaming replica, which starts with the primary's present contents."""
 
     def __init__(self, servers: "Servers") -> None:
@@ -158,7 +101,6 @@ class Replica(Process):
         flags = ["--write-recovery-conf", "--checkpoint=fast", "--no-sync", "--no-manifest"]
         servers.run("pg_basebackup", "-d", servers.url, "-D", directory, *flags, user=OWNER)
         super().__init__(servers, ["postgres", "-D", directory, "-p", str(self.port)], OWNER)
-        servers.callback(self.stop, signal.SIGINT)
         self.wait_for("ready to accept")
 
 
@@ -190,18 +132,17 @@ class StallingProxy(http.server.ThreadingHTTPServer):
         self.server_close()
 
 
-class Servers(contextlib.ExitStack):
+class Servers(Workspace):
     """PostgreSQL with TLS and a development server, until `close`."""
 
+    def __init__(self) -> None:
+        super().__init__("outbox")
+
     def start(self, durable: bool = False) -> None:
-        signal.signal(signal.SIGTERM, lambda *_: os.kill(os.getpid(), signal.SIGINT))
-        self.directory = Path(self.enter_context(tempfile.TemporaryDirectory(prefix="hikyaku-outbox-")))
-        self.port, self.admin_port, self.database_port = free_port(), free_port(), free_port()
+        self.port, self.admin_port, self.database_port = free_ports(3)
         self.endpoint = f"http://127.0.0.1:{self.port}"
         self.url = self.relay_url = f"postgres://app@127.0.0.1:{self.database_port}/postgres?sslmode=disable"
-        self.environment = {
-            "PATH": os.environ["PATH"],
-            "HOME": str(self.directory),
+        self.environment |= {
             "PGPASSWORD": PASSWORD,
             "PGCLIENTENCODING": "UTF8",
             "AWS_ACCESS_KEY_ID": "any",
@@ -209,36 +150,14 @@ class Servers(contextlib.ExitStack):
         }
         listen = ["--listen", f"127.0.0.1:{self.port}", "--admin-listen", f"127.0.0.1:{self.admin_port}"]
         self.hikyaku = Process(self, [BINARY, "dev", "--data-dir", "hikyaku", *listen])
-        self.callback(self.hikyaku.stop)
         self.create_database(durable)
         self.start_database()
-        self.callback(self.stop_database)
         if os.environ.get("OUTBOX_PGBOUNCER"):
             self.relay_url = PgBouncer(self).url
             print("relays connect through PgBouncer", file=sys.stderr)
-        eventually("the server", lambda: is_listening(self.port))
-        eventually("the server's first response", self.is_ready)
-
-    def is_ready(self) -> bool:
-        with contextlib.suppress(AssertionError):
-            self.sqs("ListQueues")
-            return True
-        return False
-
-    def run(self, *command: str, text: str = "", user: str | None = None) -> str:
-        done = subprocess.run(
-            command,
-            input=text,
-            capture_output=True,
-            encoding="utf-8",
-            cwd=self.directory,
-            env=self.environment,
-            user=user,
-            timeout=10 * DEADLINE_SECONDS,
-            check=False,
+        wait_until(
+            "the server", lambda: self.sqs("ListQueues") is not None, retry_on=(ConnectionRefusedError, AssertionError)
         )
-        assert done.returncode == 0, f"{command}: {done.stdout}{done.stderr}"
-        return done.stdout.strip()
 
     def certificate(self, name: str, *flags: str) -> None:
         key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-nodes", "-keyout", f"{name}.key"]
@@ -272,17 +191,17 @@ class Servers(contextlib.ExitStack):
             )
 
     def start_database(self) -> None:
-        self.postgres = Process(self, ["postgres", "-D", "postgres"], OWNER)
+        self.postgres = Postgres(self, ["postgres", "-D", "postgres"], OWNER)
         self.postgres.wait_for("ready to accept connections")
 
     def stop_database(self) -> None:
-        self.postgres.stop(signal.SIGINT)
+        self.postgres.stop()
 
     def sql(self, text: str, url: str = "") -> str:
-        return self.run("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", url or self.url, text=text)
+        return self.run("psql", "-XAtq", "-v", "ON_ERROR_STOP=1", url or self.url, text=text).stdout.strip()
 
     def create_table(self, name: str, url: str = "") -> None:
-        self.sql(self.run(BINARY, "outbox", "--print-schema", "--table", name), url)
+        self.sql(self.run(BINARY, "outbox", "--print-schema", "--table", name).stdout, url)
 
     def sqs(self, action: str, **members: Any) -> Any:
         headers = {"Content_Type": "application/x-amz-json-1.0", "X_Amz_Target": f"AmazonSQS.{action}"}

@@ -9,7 +9,8 @@ from pathlib import Path
 
 from case import ACTIVE, STANDBY, Case, by_group, numbers, servers, sql
 from connections import Connections
-from servers import BINARY, PASSWORD, Process, StallingProxy, eventually, free_port, request
+from harness import Process, free_port, wait_until
+from servers import BINARY, PASSWORD, StallingProxy, request
 from tables import Tables
 from walkthrough import Walkthrough
 
@@ -46,7 +47,7 @@ class Outbox(Case):
         for _ in range(4):
             standby = self.relay("--failover-timeout=2")
             standby.wait_for(STANDBY)
-            eventually("sends", lambda relay=active: relay.metric("sent_total") >= 40)
+            wait_until("sends", lambda relay=active: relay.metric("sent_total") >= 40)
             self.assertEqual((active.metric("active"), standby.metric("sent_total")), (1, 0))
             active.stop()
             standby.wait_for(ACTIVE)
@@ -97,7 +98,7 @@ class Outbox(Case):
         self.wait_for_rows(0)
         servers.stop_database()
         try:
-            eventually("the outage", lambda: relay.metric("database_up") == 0)
+            wait_until("the outage", lambda: relay.metric("database_up") == 0)
         finally:
             servers.start_database()
         self.insert("restarts", "NULL", 5)
@@ -137,7 +138,7 @@ class Outbox(Case):
         holder = Process(servers, ["psql", "-X", servers.url, "-c", locks, "-c", wait, "-c", "COMMIT"])
         self.addCleanup(holder.wait)
         self.addCleanup((servers.directory / "unlock").touch)
-        eventually("the locks", (servers.directory / "locked").exists)
+        wait_until("the locks", (servers.directory / "locked").exists)
         relay = self.relay()
         relay.wait_for("row is locked by another transaction")
         self.assertRegex(relay.log(), r"row is locked.*seq\D+(1|26|27|28)\b")
@@ -172,7 +173,7 @@ class Outbox(Case):
         queue = self.create("shutdown", "")
         self.insert("shutdown", "n % 4", 5_000)
         relay = self.relay()
-        eventually("sends", lambda: servers.depth(queue))
+        wait_until("sends", lambda: servers.depth(queue))
         self.assertEqual(relay.stop(signal.SIGTERM), 0)
         self.assertEqual(servers.depth(queue) + int(sql("SELECT count(*) FROM shutdown")), 5_000)
 
@@ -185,7 +186,7 @@ class Outbox(Case):
             INSERT INTO measured (destination, body, error) VALUES ('measured.fifo', 'x', 'held')""")
         relay = self.relay()
         relay.wait_for(ACTIVE)
-        eventually("a measurement", lambda: sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"))
+        wait_until("a measurement", lambda: sql("SELECT 1 FROM pg_stat_activity WHERE wait_event = 'PgSleep'"))
         self.assertEqual(relay.stop(signal.SIGTERM), 0)
         self.assertNotIn("WARN", relay.log())
 
@@ -220,7 +221,7 @@ class Outbox(Case):
             ("", "group_id is null"),
         ]:
             self.assertIn(reason, errors[group])
-        eventually("the count of failed rows", lambda: relay.metric("failed_rows") == 12)
+        wait_until("the count of failed rows", lambda: relay.metric("failed_rows") == 12)
         self.assertGreater(relay.metric("oldest_row_age_seconds"), 3_600)
         sql("UPDATE bad SET attributes = NULL, error = NULL WHERE group_id = 'flag'")
         self.wait_for_rows(0, "group_id = 'flag'")
@@ -259,7 +260,7 @@ class Outbox(Case):
         self.addCleanup(proxy.stop)
         sql("INSERT INTO stalled (destination, body) SELECT 'stalled-' || n % 5, n FROM generate_series(1, 500) n")
         relay = self.relay(f"--endpoint-url=http://127.0.0.1:{proxy.server_port}")
-        eventually("all their connections", lambda: len(proxy.stalled) == 5 * 8)
+        wait_until("all their connections", lambda: len(proxy.stalled) == 5 * 8)
         self.insert("stalled.fifo", "'a'", 15)
         self.wait_for_rows(500)
         self.assertEqual(relay.metric("retries_total"), 0)
@@ -282,7 +283,7 @@ class Outbox(Case):
                 ('{topic}', 'a', $${body}$$, '{attributes}'), ('{name}', 'a', $${body}$$, '{attributes}'),
                 ('{topic}', 'bad', 'x', '{{"a b": 1}}') RETURNING id""").split()
             self.wait_for_rows(1, f"id = '{ids[2]}' AND error NOT LIKE 'retrying%'")
-            eventually("both messages", lambda queue=queue: servers.depth(queue) == 2)
+            wait_until("both messages", lambda queue=queue: servers.depth(queue) == 2)
             messages = servers.drain(queue)
             self.assertCountEqual([it["MessageAttributes"].pop("OutboxId")["StringValue"] for it in messages], ids[:2])
             expected = {
@@ -292,7 +293,7 @@ class Outbox(Case):
             }
             self.assertEqual([(it["Body"], it["MessageAttributes"]) for it in messages], [(body, expected)] * 2)
         self.insert(topic, "'b'", 12)
-        eventually("the group", lambda: servers.depth(queue) == 12)
+        wait_until("the group", lambda: servers.depth(queue) == 12)
         self.assertEqual(by_group(servers.drain(queue)), {"b": numbers(12)})
 
     def test_a_view_with_an_unusual_name_maps_other_columns(self) -> None:
@@ -362,11 +363,11 @@ class Outbox(Case):
         check("sslmode=verify-full&sslrootcert=ca.crt&sslcert=certified.crt&sslkey=certified.key", user="certified")
         sql("ALTER SYSTEM SET ssl_cert_file = '../other.crt'; ALTER SYSTEM SET ssl_key_file = '../other.key'")
         sql("SELECT pg_reload_conf()")
-        eventually("the self-signed certificate", lambda: "other" in sql("SHOW ssl_cert_file"))
+        wait_until("the self-signed certificate", lambda: "other" in sql("SHOW ssl_cert_file"))
         check("sslmode=verify-full&sslrootcert=other.crt")
         check("sslmode=verify-full&sslrootcert=ca.crt", "invalid peer certificate")
         sql("ALTER SYSTEM SET ssl = off; SELECT pg_reload_conf()")
-        eventually("the end of TLS", lambda: sql("SHOW ssl") == "off")
+        wait_until("the end of TLS", lambda: sql("SHOW ssl") == "off")
         check("sslmode=require", "does not support TLS", user="app")
 
     def test_the_example_of_the_page_works(self) -> None:

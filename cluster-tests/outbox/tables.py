@@ -5,7 +5,8 @@ import signal
 import statistics
 
 from case import ACTIVE, Case, by_group, numbers, servers, sql
-from servers import PASSWORD, eventually
+from harness import wait_until
+from servers import PASSWORD
 
 BLOATED = "an old snapshot keeps deleted rows"
 SNAPSHOT = "BEGIN ISOLATION LEVEL REPEATABLE READ; SELECT 1"
@@ -34,7 +35,7 @@ class Tables(Case):
                 rows = f"SELECT 'serials.fifo', 'a', n, '{day}' FROM generate_series(1, 5) n"
                 sql("TRUNCATE serials RESTART IDENTITY", url)
                 sql(f"INSERT INTO serials (destination, group_id, body, created_at) {rows}", url)
-                eventually("an empty table", lambda url=url: sql("SELECT count(*) FROM serials", url) == "0")
+                wait_until("an empty table", lambda url=url: sql("SELECT count(*) FROM serials", url) == "0")
         self.assertEqual(by_group(servers.drain(queue)), {"a": numbers(5) * 4})
 
     def test_a_repeated_or_null_uuid_loses_no_row(self) -> None:
@@ -54,7 +55,7 @@ class Tables(Case):
                 sql("TRUNCATE constant RESTART IDENTITY", url)
                 sql(f"INSERT INTO constant (id, destination, group_id, body) VALUES ({row})", url)
                 relay = self.relay(DATABASE_URL=url)
-                eventually("an empty table", lambda url=url: sql("SELECT count(*) FROM constant", url) == "0")
+                wait_until("an empty table", lambda url=url: sql("SELECT count(*) FROM constant", url) == "0")
                 relay.stop()
         self.assertEqual(by_group(servers.drain(queue)), {"a": ["1"] * 4})
 
@@ -110,12 +111,12 @@ class Tables(Case):
         for relay in [direct, indirect]:
             relay.wait_for("row-level security can hide rows")
             self.assertRegex(relay.log(), "ERROR.*hidden from the role tenant")
-            eventually("a growing age", lambda relay=relay: relay.metric("oldest_row_age_seconds") > 1)
+            wait_until("a growing age", lambda relay=relay: relay.metric("oldest_row_age_seconds") > 1)
             self.assertEqual(relay.status("/readyz"), 503)
         indirect.stop()
         sql("CREATE POLICY relay ON hidden TO tenant USING (true)")
         self.wait_for_rows(0)
-        eventually("the recovery", lambda: direct.metric("oldest_row_age_seconds") == 0)
+        wait_until("the recovery", lambda: direct.metric("oldest_row_age_seconds") == 0)
         self.assertEqual(by_group(servers.drain(queue)), {"a": numbers(3)})
 
     def test_an_invalid_byte_holds_back_only_its_group(self) -> None:
@@ -128,7 +129,7 @@ class Tables(Case):
             sql(f"INSERT INTO bytes (destination, group_id, body) VALUES {rows}", url)
             relay = self.relay(DATABASE_URL=url)
             state = "SELECT seq, error ~ 'UTF-?8' FROM bytes ORDER BY seq"
-            eventually("the reasons", lambda url=url, state=state: sql(state, url) == "1|t\n2|\n3|t\n4|t")
+            wait_until("the reasons", lambda url=url, state=state: sql(state, url) == "1|t\n2|\n3|t\n4|t")
             self.assertRegex(relay.log(), r"row cannot be sent.*seq\D+1\b")
             self.assertEqual(by_group(servers.drain(queue)), {"b": ["é"]})
 

@@ -11,7 +11,8 @@ import textwrap
 from pathlib import Path
 
 from case import Case, servers, sql
-from servers import BINARY, DEADLINE_SECONDS, eventually, free_port
+from harness import DEADLINE_SECONDS, free_port, wait_until
+from servers import BINARY
 
 EXAMPLE = Path(__file__).parents[2] / "docs/examples/orders"
 STEPS = re.split(r"\n\d\. ", (EXAMPLE / "README.md").read_text(encoding="utf-8"))
@@ -72,7 +73,7 @@ class Walkthrough(Case):
         self.addCleanup(end_group, self.shell)
 
     def wait_for_log(self, text: str) -> None:
-        eventually(repr(text), lambda: self.shell.poll() is not None or text in self.log.read_text())
+        wait_until(repr(text), lambda: self.shell.poll() is not None or text in self.log.read_text())
         self.assertIsNone(self.shell.poll(), "a command failed")
 
     def step(self, number: int, then: str = "") -> None:
@@ -94,7 +95,7 @@ class Walkthrough(Case):
         return (done.stderr if status else done.stdout).strip()
 
     def wait_for_output(self, command: str, pattern: str) -> None:
-        eventually(f"{pattern!r} from {command}", lambda: re.search(pattern, self.output(command)))
+        wait_until(f"{pattern!r} from {command}", lambda: re.search(pattern, self.output(command)))
 
     def wait_for_listing(self, step: int) -> None:
         self.wait_for_output(block(step).splitlines()[-1], f"^{re.escape(block(step, 'text'))}$")
@@ -122,7 +123,7 @@ class Walkthrough(Case):
         self.assertIn("order 99 does not exist", self.output("python orders.py pay 1 99", status=1))
         self.step(5)
         self.wait_for_output("psql -XAtc 'SELECT count(*) FROM hikyaku_outbox' \"$DATABASE_URL\"", "^0$")
-        eventually("exactly the committed payments", lambda: self.queued_orders("shipping") == [1, 2, 3])
+        wait_until("exactly the committed payments", lambda: self.queued_orders("shipping") == [1, 2, 3])
         self.wait_for_output("hikyaku schedule list -o name", "^$")
         self.wait_for_output("hikyaku queue show shipping", r"held messages +1\b")
 
@@ -142,7 +143,7 @@ class Walkthrough(Case):
         # Worker: each message is deleted after it was handled, and a duplicate has no effect.
         for queue in ("billing", "reminders", "shipping"):
             self.output(f"""hikyaku send {queue} '{{"order": 1}}'""")
-            eventually(f"{queue} to be empty", lambda queue=queue: not self.queued_orders(queue))
+            wait_until(f"{queue} to be empty", lambda queue=queue: not self.queued_orders(queue))
         self.assertEqual(self.queued_orders("failed"), [])
         self.step(7, then="wait")
         self.assertCountEqual(re.findall(r"shipping order (\d)", self.log.read_text()), ["1", "2", "3"])

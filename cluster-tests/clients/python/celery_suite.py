@@ -9,6 +9,8 @@ import time
 import unittest
 from datetime import datetime, timedelta, timezone
 
+from harness import wait_until
+
 os.environ["RESULTS"] = tempfile.mkdtemp(prefix="results-")
 
 from celery import chain, group  # noqa: E402
@@ -97,10 +99,7 @@ class DeadWorkers(unittest.TestCase):
         worker = start_worker()
         try:
             answer = tasks.survives_its_worker.delay(marker)
-            deadline = time.monotonic() + PATIENCE
-            while not os.path.exists(marker) and time.monotonic() < deadline:
-                time.sleep(0.1)
-            self.assertTrue(os.path.exists(marker), "the first worker never began")
+            wait_until("the first worker to begin", lambda: os.path.exists(marker), PATIENCE)
             kill(worker)
             worker = start_worker()
             self.assertEqual(answer.get(timeout=PATIENCE), "again")

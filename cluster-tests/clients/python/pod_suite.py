@@ -15,8 +15,9 @@ from pathlib import Path
 
 import boto3
 from boto3_support import ENDPOINT, attributes_of, fresh_name, fresh_queue, receive, send
+from harness import free_port, wait_until
 from issuer import serve_issuer
-from worker_support import BINARY, HERE, PATIENCE, WorkerTest, counts, fill, free_port, get, wait_for, with_dead_letters
+from worker_support import BINARY, HERE, PATIENCE, WorkerTest, counts, fill, get, with_dead_letters
 
 INSTALLED = Path(os.environ["INSTALLED"])
 ADMIN = os.environ["ADMIN_ADDRESS"]
@@ -45,7 +46,7 @@ def start_server(endpoint, admin, *flags, **variables):
     server = subprocess.Popen([BINARY, "dev", "--ephemeral", *arguments], env=variables, stdout=subprocess.DEVNULL)
     unittest.addModuleCleanup(server.wait)
     unittest.addModuleCleanup(server.kill)
-    assert wait_for(lambda: get(f"{endpoint}/readyz")[0] == 200), "the server did not become ready"
+    wait_until("a ready server", lambda: get(f"{endpoint}/readyz")[0] == 200, PATIENCE)
 
 
 def setUpModule():

@@ -11,19 +11,8 @@ import unittest
 from concurrent.futures import ThreadPoolExecutor
 
 from boto3_support import ENDPOINT, fresh_fifo_queue, fresh_queue, receive, send, sqs
-from worker_support import (
-    BINARY,
-    HERE,
-    LAMBDA,
-    Service,
-    WorkerTest,
-    counts,
-    fill,
-    free_port,
-    get,
-    is_running,
-    with_dead_letters,
-)
+from harness import free_port
+from worker_support import BINARY, HERE, LAMBDA, Service, WorkerTest, counts, fill, get, is_running, with_dead_letters
 
 # The tests mostly wait, so several run at once.
 CONCURRENT_TESTS = 6

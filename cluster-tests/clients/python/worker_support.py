@@ -2,12 +2,10 @@
 
 import json
 import os
-import socket
 import subprocess
 import sys
 import tempfile
 import threading
-import time
 import unittest
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
@@ -15,6 +13,7 @@ from urllib.error import HTTPError
 from urllib.request import urlopen
 
 from boto3_support import ENDPOINT, attributes_of, fresh_fifo_queue, fresh_queue, sqs
+from harness import wait_until
 
 BINARY = os.environ["HIKYAKU_BIN"]
 HERE = Path(__file__).resolve().parent
@@ -49,12 +48,6 @@ def is_running(pid):
         return False
 
 
-def free_port():
-    with socket.socket() as probe:
-        probe.bind(("127.0.0.1", 0))
-        return probe.getsockname()[1]
-
-
 def get(url):
     """The status and the text of a page; no status if nothing listens."""
     try:
@@ -64,16 +57,6 @@ def get(url):
         return error.code, error.read().decode()
     except OSError:
         return None, ""
-
-
-def wait_for(condition):
-    """Whether the condition came true in time."""
-    deadline = time.monotonic() + PATIENCE
-    while time.monotonic() < deadline:
-        if condition():
-            return True
-        time.sleep(0.1)
-    return False
 
 
 class Service(ThreadingHTTPServer):
@@ -138,7 +121,7 @@ class WorkerTest(unittest.TestCase):
         return [invocation["bodies"] for invocation in self.notes("invocations")]
 
     def until(self, condition):
-        self.assertTrue(wait_for(condition), self.log()[-3000:])
+        wait_until("a condition", condition, PATIENCE, interval=0.1, log=self.log)
 
     def until_empty(self, queue):
         self.until(lambda: counts(queue) == (0, 0))
