@@ -1,4 +1,4 @@
-"""Ports, polling and child processes for the Python suites. Each suite's directory has a symbolic link to this file."""
+"""Ports, polling and child processes for the Python suites."""
 
 import collections
 import contextlib

@@ -11,13 +11,13 @@ from contextlib import ExitStack
 from dataclasses import dataclass
 from pathlib import Path
 
-from harness import free_ports
 from loads import Load
 from processes import (
     BenchmarkError,
     Command,
     Server,
     are_listening,
+    free_ports,
     read_lines,
     require,
     run_tool,

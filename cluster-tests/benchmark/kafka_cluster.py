@@ -9,13 +9,14 @@ from contextlib import suppress
 from pathlib import Path
 
 from clusters import NODES, Cluster
-from harness import cpu_seconds, free_ports
 from loads import Load
 from processes import (
     START_TIMEOUT_SECONDS,
     BenchmarkError,
     Command,
     are_listening,
+    cpu_seconds,
+    free_ports,
     read_lines,
     require,
     run_tool,

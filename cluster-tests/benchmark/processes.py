@@ -15,7 +15,10 @@ from pathlib import Path
 from types import FrameType
 from typing import IO
 
-from harness import cpu_seconds
+# These scripts are run directly, so nothing else puts the shared module on the path.
+sys.path.append(str(Path(__file__).parents[1]))
+from harness import cpu_seconds as cpu_seconds  # noqa: PLC0414
+from harness import free_ports as free_ports  # noqa: PLC0414
 
 Command = Sequence[str | Path]
 

@@ -11,8 +11,7 @@ from pathlib import Path
 
 import boto3
 
-from harness import free_ports, wait_until
-from processes import running
+from processes import free_ports, running, wait_until
 
 START_SECONDS = 30
 

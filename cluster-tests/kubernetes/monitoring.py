@@ -19,8 +19,7 @@ from typing import Any
 
 import yaml
 
-from harness import free_ports
-from processes import aws_client, expect, run, running, sqs
+from processes import aws_client, expect, free_ports, run, running, sqs
 
 CHART = Path(__file__).resolve().parents[2] / "helm/hikyaku"
 NODES = ["q-0", "q-1", "q-2"]

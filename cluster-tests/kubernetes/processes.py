@@ -2,13 +2,17 @@
 
 import contextlib
 import subprocess
+import sys
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Any
 
 import boto3
 
-from harness import wait_until
+# These scripts are run directly, so nothing else puts the shared module on the path.
+sys.path.append(str(Path(__file__).parents[1]))
+from harness import free_ports as free_ports  # noqa: PLC0414
+from harness import wait_until as wait_until  # noqa: PLC0414
 
 WAIT_SECONDS = 90
 

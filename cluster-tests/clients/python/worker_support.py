@@ -96,7 +96,8 @@ class WorkerTest(unittest.TestCase):
         self.inherited = dict(os.environ)
 
     def spawn(self, *command, **variables):
-        environment = {**self.inherited, "FOLDER": str(self.folder), "PYTHONPATH": str(HERE), **variables}
+        modules = f"{HERE}:{HERE.parents[1]}"
+        environment = {**self.inherited, "FOLDER": str(self.folder), "PYTHONPATH": modules, **variables}
         with open(self.folder / "log", "a") as log:
             process = subprocess.Popen(command, cwd=self.folder, env=environment, stdout=log, stderr=log)
         self.addCleanup(process.wait)
