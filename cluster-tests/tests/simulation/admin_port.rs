@@ -6,10 +6,10 @@ use std::sync::Arc;
 
 use futures_util::stream;
 use hikyaku_admin::{AdminService, Authenticator, StartupState};
-use hikyaku_cluster::Node;
 use hikyaku_proto::admin::admin_client::AdminClient;
 use hikyaku_proto::admin::admin_server::AdminServer;
 use hikyaku_raft::BoxedStream;
+use hikyaku_records::Records;
 use hyper_util::rt::TokioIo;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
@@ -19,7 +19,7 @@ use turmoil::net::{TcpListener, TcpStream};
 const PORT: u16 = 9326;
 
 /// Accepts connections until the result is dropped.
-pub async fn open(node: &Arc<Node>) -> io::Result<JoinSet<()>> {
+pub async fn open(records: &Arc<Records>) -> io::Result<JoinSet<()>> {
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?;
     let connections = stream::unfold(listener, |listener| async move {
         let accepted = listener.accept().await;
@@ -28,11 +28,11 @@ pub async fn open(node: &Arc<Node>) -> io::Result<JoinSet<()>> {
             listener,
         ))
     });
-    let (_, state) = watch::channel(StartupState::Member(Arc::clone(node)));
+    let (_, state) = watch::channel(StartupState::Member(Arc::clone(records)));
     let (_, status) = watch::channel(String::new());
     let (stop_orders, _) = mpsc::channel(1);
     let service = AdminService::new(state, status, stop_orders)
-        .with_sealing_keys(node.wrapping_keys().sealing.clone());
+        .with_sealing_keys(records.node().wrapping_keys().sealing.clone());
     let service = AdminServer::with_interceptor(service, Authenticator::new(None));
     let server = Server::builder().add_service(service);
     let mut serving = JoinSet::new();

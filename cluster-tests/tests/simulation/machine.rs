@@ -86,6 +86,7 @@ struct Running {
     log: Option<Log>,
     jobs: mpsc::Sender<Job>,
     node: Weak<Node>,
+    records: Weak<hikyaku_records::Records>,
 }
 
 /// These nodes were founded before the run begins.
@@ -184,6 +185,11 @@ impl Machine {
         lock(&self.running)
             .as_ref()
             .and_then(|running| running.node.upgrade())
+    }
+
+    /// Its usage and audit log, while it runs.
+    pub fn records(&self) -> Option<Arc<hikyaku_records::Records>> {
+        lock(&self.running).as_ref()?.records.upgrade()
     }
 
     /// Damage on the disk that is not repaired yet; `None` while no node runs.
@@ -315,6 +321,7 @@ impl Machine {
             jobs,
             log: log.clone(),
             node: Arc::downgrade(&node),
+            records: Weak::new(),
         });
         let ended = self.run(&node, submitted).await?;
         node.stop().await;
@@ -391,10 +398,19 @@ impl Machine {
         if let Some(sealing) = node.wrapping_keys().sealing.clone() {
             access = access.with_sealing_keys(sealing);
         }
-        let gateway = Arc::new(Gateway::new(Arc::clone(node), config, access));
+        let gateway = Arc::new(Gateway::without_node(
+            watch::channel(String::new()).1,
+            config,
+            access,
+        ));
+        let records = hikyaku_records::Records::start(Arc::clone(node));
+        let _delivering = hikyaku_delivery::start(&gateway.set_node(&records));
+        if let Some(running) = &mut *lock(&self.running) {
+            running.records = Arc::downgrade(&records);
+        }
         let (close, closed) = watch::channel(false);
         let serving = Arc::clone(&gateway).serve(listener, closed);
-        let _admin_port = admin_port::open(node).await?;
+        let _admin_port = admin_port::open(&records).await?;
         let mut stop = self.stop.subscribe();
         let run_jobs = async {
             while let Some(job) = jobs.recv().await {

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hikyaku_admin_api::{Declaration, Role};
-use hikyaku_cluster::{AuditActor, AuditRecord, AuditRule, AuditTrail, Node};
+use hikyaku_records::{AuditActor, AuditRecord, AuditRule, AuditTrail, Records};
 use tonic::Status;
 
 use crate::caller::{Caller, Credential};
@@ -25,7 +25,7 @@ struct Event {
     details: String,
     outcome: Option<String>,
     /// `None` until this node is a cluster member.
-    trail: Option<(Arc<Node>, AuditTrail)>,
+    trail: Option<(Arc<Records>, AuditTrail)>,
 }
 
 /// The details that identify the target of a request. `tenant` is an id or a name, as the caller gave it.
@@ -44,7 +44,7 @@ impl AuditEvent {
     pub(crate) fn new(
         declaration: Declaration<'_>,
         caller: &Caller,
-        node: Option<Arc<Node>>,
+        records: Option<Arc<Records>>,
     ) -> Self {
         if !declaration.is_audited() {
             return Self(None);
@@ -60,9 +60,9 @@ impl AuditEvent {
             source: caller.source,
             details: String::new(),
             outcome: None,
-            trail: node.map(|node| {
-                let trail = AuditTrail::new(&node, record);
-                (node, trail)
+            trail: records.map(|records| {
+                let trail = AuditTrail::new(&records, record);
+                (records, trail)
             }),
         })))
     }
@@ -96,17 +96,17 @@ impl AuditEvent {
 
     /// Stores the intent with the details so far. A handler calls it after its checks and before it has any effect.
     pub(crate) async fn begin(&mut self, rule: AuditRule) -> Result<(), Status> {
-        let Some((node, trail)) = self.trail() else {
+        let Some((records, trail)) = self.trail() else {
             return Ok(());
         };
-        let begun = trail.begin(node, rule).await;
+        let begun = trail.begin(records, rule).await;
         begun.map_err(|error| Status::unavailable(error.to_string()))
     }
 
     /// Gives the audit log the outcome ahead of the response, for an operation that shuts down the node.
     pub(crate) fn finish_early(&mut self, outcome: &str) {
-        if let Some((node, trail)) = self.trail() {
-            trail.finish_now(node, outcome);
+        if let Some((records, trail)) = self.trail() {
+            trail.finish_now(records, outcome);
         }
     }
 
@@ -115,20 +115,20 @@ impl AuditEvent {
         if let Some(event) = &mut self.0 {
             event.outcome.get_or_insert_with(|| outcome.to_owned());
         }
-        if let Some((node, trail)) = self.trail() {
-            trail.finish(node, outcome).await;
+        if let Some((records, trail)) = self.trail() {
+            trail.finish(records, outcome).await;
         }
     }
 
-    fn trail(&mut self) -> Option<&mut (Arc<Node>, AuditTrail)> {
+    fn trail(&mut self) -> Option<&mut (Arc<Records>, AuditTrail)> {
         self.0.as_mut()?.trail.as_mut()
     }
 }
 
 impl Drop for Event {
     fn drop(&mut self) {
-        if let Some((node, trail)) = &mut self.trail {
-            trail.abandon(node);
+        if let Some((records, trail)) = &mut self.trail {
+            trail.abandon(records);
         }
         tracing::info!(
             operation = self.operation,

@@ -105,9 +105,10 @@ impl Authenticator {
     }
 
     fn verify_named(&self, secret: &str) -> Result<Caller, AuthenticationError> {
-        let StartupState::Member(node) = self.startup_state.borrow().clone() else {
+        let StartupState::Member(records) = self.startup_state.borrow().clone() else {
             return Err(AuthenticationError::Unverifiable);
         };
+        let node = records.node();
         // A stale catalogue may still have a deleted token, or lack a new one.
         if !node.knows_access_keys() {
             return Err(AuthenticationError::Unverifiable);

@@ -8,7 +8,7 @@ use axum::http::request::Parts;
 use axum::http::{Method, StatusCode};
 use axum::routing::any;
 use hikyaku_admin_api::Permission;
-use hikyaku_cluster::Node;
+use hikyaku_records::Records;
 use tokio::sync::watch;
 
 use crate::authentication::{AuthenticationError, Authenticator};
@@ -18,7 +18,7 @@ use crate::metrics_pages::{self, Filter};
 use crate::service::StartupState;
 
 /// Renders the metrics of the whole process.
-pub(crate) type ProcessMetrics = Arc<dyn Fn(&Node) -> String + Send + Sync>;
+pub(crate) type ProcessMetrics = Arc<dyn Fn() -> String + Send + Sync>;
 
 /// Serves metrics to requests with one of the tokens.
 #[derive(Clone)]
@@ -48,8 +48,8 @@ impl MetricsEndpoint {
         if let Err(refused) = check_host(head, has_token) {
             return (StatusCode::MISDIRECTED_REQUEST, format!("{refused}\n"));
         }
-        let process = |node: &Node, _: &Filter| (self.process_metrics)(node);
-        let page: &(dyn Fn(&Node, &Filter) -> String + Sync) = match head.uri.path() {
+        let process = |_: &Records, _: &Filter| (self.process_metrics)();
+        let page: &(dyn Fn(&Records, &Filter) -> String + Sync) = match head.uri.path() {
             "/metrics" => &process,
             "/metrics/queues" => &metrics_pages::queues,
             "/metrics/tenants" => &metrics_pages::tenants,
@@ -78,17 +78,17 @@ impl MetricsEndpoint {
             Ok(filter) => filter,
             Err(reason) => return (StatusCode::BAD_REQUEST, reason + "\n"),
         };
-        let node = match &*self.startup_state.borrow() {
-            StartupState::Member(node) => Arc::clone(node),
+        let records = match &*self.startup_state.borrow() {
+            StartupState::Member(records) => Arc::clone(records),
             StartupState::Starting | StartupState::Waiting(_) => {
                 let text =
                     "metrics are unavailable until the node has joined a cluster\n".to_owned();
                 return (StatusCode::SERVICE_UNAVAILABLE, text);
             }
         };
-        let mut text = page(&node, &filter);
+        let mut text = page(&records, &filter);
         if head.uri.path() == "/metrics/tenants" {
-            text += &limit_metrics::page(&node, filter.tenant, filter.top).await;
+            text += &limit_metrics::page(records.node(), filter.tenant, filter.top).await;
         }
         (StatusCode::OK, text)
     }
@@ -105,7 +105,7 @@ mod tests {
     async fn without_a_token_only_names_of_this_machine_are_answered() {
         let (_starting, startup_state) = watch::channel(StartupState::Starting);
         let endpoint = MetricsEndpoint {
-            process_metrics: Arc::new(|_| String::new()),
+            process_metrics: Arc::new(String::new),
             startup_state,
             authenticator: Authenticator::new(None),
         };

@@ -13,6 +13,7 @@ use hikyaku_cluster::Node;
 use hikyaku_metadata::TenantId;
 use hikyaku_prometheus::write_family;
 use hikyaku_queue::{Counts, PartitionId, QueueId};
+use hikyaku_records::Records;
 
 use crate::usage_metrics;
 
@@ -145,16 +146,18 @@ const FAMILIES: [Family; 6] = [
 ];
 
 /// The page `/metrics/queues`.
-pub(crate) fn queues(node: &Node, filter: &Filter) -> String {
+pub(crate) fn queues(records: &Records, filter: &Filter) -> String {
+    let node = records.node();
     let of_queue = |tenant: TenantId, name: &str| vec![tenant.to_string(), name.to_owned()];
     let rows = rows(node, filter, of_queue);
     page("hikyaku_queue", &["tenant", "queue"], rows, filter.top)
 }
 
 /// The page `/metrics/tenants`: the sum over all queues of each tenant, and its usage on this process.
-pub(crate) fn tenants(node: &Node, filter: &Filter) -> String {
+pub(crate) fn tenants(records: &Records, filter: &Filter) -> String {
+    let node = records.node();
     let rows = rows(node, filter, |tenant, _| vec![tenant.to_string()]);
-    let mut totals = node.meter().totals();
+    let mut totals = records.meter().totals();
     totals.retain(|tenant, _| filter.tenant.is_none_or(|only| only == *tenant));
     page("hikyaku_tenant", &["tenant"], rows, filter.top)
         + &usage_metrics::counters(&totals, filter.top, OTHER)

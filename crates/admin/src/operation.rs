@@ -53,7 +53,7 @@ impl AdminService {
         }
         let mut call = Call {
             service: self,
-            audit: AuditEvent::new(declaration, &caller, self.node().ok()),
+            audit: AuditEvent::new(declaration, &caller, self.records().ok()),
             caller,
             preconditions: Vec::new(),
             idempotency_key: None,

@@ -9,7 +9,6 @@ use std::time::Duration;
 
 use futures_util::future::{BoxFuture, Fuse, FusedFuture, FutureExt};
 use futures_util::stream::{self, Stream, StreamExt};
-use hikyaku_cluster::Node;
 use rustls::ServerConfig;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
@@ -63,7 +62,7 @@ impl AdminPort {
         listener: TcpListener,
         token: Option<Token>,
         tls: Option<Arc<ServerConfig>>,
-        process_metrics: impl Fn(&Node) -> String + Send + Sync + 'static,
+        process_metrics: impl Fn() -> String + Send + Sync + 'static,
     ) -> Self {
         Self {
             listener,

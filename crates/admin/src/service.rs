@@ -2,8 +2,9 @@
 
 use std::sync::{Arc, Mutex};
 
-use hikyaku_cluster::{AUDIT_OK, AuditRecord, AuditTrail, Founding, Node};
+use hikyaku_cluster::{Founding, Node};
 use hikyaku_metadata::{IdempotencyKey, Precondition, SealingKeys};
+use hikyaku_records::{AUDIT_OK, AuditRecord, AuditTrail, Records};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tonic::Status;
@@ -21,7 +22,7 @@ pub enum StartupState {
     /// It waits for a cluster to join, or to be founded.
     Waiting(Arc<Founding>),
     /// It is part of a cluster.
-    Member(Arc<Node>),
+    Member(Arc<Records>),
 }
 
 /// The implementation of the service.
@@ -96,16 +97,21 @@ impl AdminService {
             let state = state
                 .wait_for(|it| matches!(it, StartupState::Member(_)))
                 .await;
-            if let Ok(StartupState::Member(node)) = state.as_deref() {
-                AuditTrail::new(node, record).finish_now(node, AUDIT_OK);
+            if let Ok(StartupState::Member(records)) = state.as_deref() {
+                AuditTrail::new(records, record).finish_now(records, AUDIT_OK);
             }
         });
     }
 
     /// This node, once it is a cluster member.
     pub(crate) fn node(&self) -> Result<Arc<Node>, Status> {
+        Ok(Arc::clone(self.records()?.node()))
+    }
+
+    /// Its usage, audit log and time series, from then on.
+    pub(crate) fn records(&self) -> Result<Arc<Records>, Status> {
         match &*self.startup_state.borrow() {
-            StartupState::Member(node) => Ok(Arc::clone(node)),
+            StartupState::Member(records) => Ok(Arc::clone(records)),
             StartupState::Starting | StartupState::Waiting(_) => {
                 let status = self.startup_status.borrow();
                 let text = format!("this node is not part of a cluster yet: {}", *status);

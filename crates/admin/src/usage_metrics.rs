@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use hikyaku_cluster::UsageTotals;
 use hikyaku_metadata::TenantId;
 use hikyaku_prometheus::write_family;
+use hikyaku_records::UsageTotals;
 
 /// A family of series: the middle of its name, its help, and its value.
 type Family = (&'static str, &'static str, fn(&UsageTotals) -> u64);

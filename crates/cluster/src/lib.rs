@@ -8,37 +8,32 @@
 //! - An answer means that a quorum has the command on disk and that it was applied.
 //! - A long poll costs no log entry while there is nothing to receive.
 //!
-//! Not here: the SQS protocol (gateway), consensus (raft), files (storage, below raft).
+//! Not here: the SQS protocol (gateway), the services that use [`extension`] (records, delivery),
+//! consensus (raft), files (storage, below raft).
 
 mod api;
-mod audit;
 mod clock;
 mod consumer;
 mod controller;
 mod digest_prefix;
 mod encryption;
-mod firing;
+pub mod extension;
 mod formats;
 mod founding;
 mod health;
 mod ids;
 mod issuers;
-mod journal;
 mod limits;
 mod metadata;
 mod node;
 mod partition;
 mod ports;
 mod recovery;
-mod relay;
 mod router;
 mod state_machines;
-mod time_series;
 pub mod trace;
-mod usage;
 
 pub use api::backup::NoLeader;
-pub use api::emit::{EMIT_BODIES_MAX, EMIT_BYTES_MAX};
 pub use api::encryption::ChangeKeysError;
 pub use api::inspection::{Page, Position};
 pub use api::key_check::KeyCheck;
@@ -47,17 +42,8 @@ pub use api::messages::{
 };
 pub use api::operating::OperateError;
 pub use api::queues::ControlError;
-pub use api::replays::{HistoryPage, ReplayStatus, RunningReplay};
-pub use api::restore::{Incoming, IncomingKind, RestoreMessagesError};
 pub use api::status::ClusterStatus;
 pub use api::tenant_limits::LimitUsage;
-pub use api::ticks::{DuePage, DueSource, TickStatistics};
-pub use api::timers::{StoredTimer, TimerList};
-pub use api::topics::{PublishError, TopicStatistics};
-pub use audit::buffer::AuditStats;
-pub use audit::reader::{AuditCursor, AuditPage, AuditQuery, AuditReadError};
-pub use audit::record::{AUDIT_OK, AuditActor, AuditRecord};
-pub use audit::trail::{AuditRule, AuditTrail, AuditUnavailable};
 pub use consumer::Consumer;
 pub use encryption::cipher::is_ciphertext;
 pub use encryption::error::KeyError;
@@ -73,11 +59,6 @@ pub use hikyaku_raft::when_woken;
 pub use ids::{draw_uuid, draw_uuids};
 pub use issuers::fetcher::IssuerClient;
 pub use issuers::requests::{IssuerStatus, IssuerUnavailable};
-pub use journal::restore::{JournalSource, RestoredEntry};
-pub use journal::{
-    InvalidJournalPosition, JOURNAL_APPEND_BODIES_MAX, JOURNAL_APPEND_BYTES_MAX, JournalEntry,
-    JournalError, JournalId, JournalPosition, PositionMap, RestoredJournal,
-};
 pub use limits::background::BackgroundLoad;
 pub use limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
 pub use limits::fair_queue::{FairQueue, NoTurn, Turn};
@@ -93,24 +74,11 @@ pub use node::leadership_transfer::TransferReport;
 pub use node::log_time_notes::{TimeNote, TimeNotes};
 pub use node::{Node, NodeParts, NodeSettings, StartError};
 pub use partition::{
-    LargestGroups, PartitionHandle, PartitionLimits, PeekedMessage, StorageCharge,
+    LargestGroups, PartitionHandle, PartitionLimits, PeekedMessage, StorageCharge, rule_target_id,
 };
 pub use ports::{ApplyObserver, Clock, Entropy, PeerWallClock, SystemClock, SystemEntropy};
 pub use recovery::report::{RecordName, Rollback};
 pub use recovery::{RecoveredGroup, RecoveryError, RecoveryOrder};
-pub use relay::rule_targets::rule_target_id;
-pub use relay::shared::{Describe, RelaySettings, Render, TopicCounts};
 pub use router::queue_numbers::{AllQueueNumbers, QueueNumbers};
 pub use router::stored_bytes::TooManyBytes;
 pub use router::{CallError, Router};
-pub use time_series::reader::{Chart, SeriesSubject, TenantTraffic};
-pub use time_series::sampler::{Resources, Sampling};
-pub use time_series::service::TimeSeries;
-pub use time_series::slots::SeriesRange;
-pub use time_series::traffic::{RequestFailure, ServedRequest};
-pub use usage::counts::{HOUR_MS, Quantities, Usage, UsageKey};
-pub use usage::entry::UsageEntry;
-pub use usage::meter::{Charge, Meter, UsageTotals};
-pub use usage::query::{UsageQuery, UsageRow};
-pub use usage::store::UsageError;
-pub use usage::tasks::Metering;

@@ -1,19 +1,22 @@
 //! Delivers messages that no client sends to a queue itself: the fan-out of topics, HTTP subscriptions and replays.
 //!
-//! A publish matches its messages against the topic's [`Plan`], which yields a [`FanOut`]. The cluster's relay then
-//! moves them to queues with [`render`]. Everything that outlives a request is a task of [`run`].
+//! A publish matches its messages against the topic's [`Plan`], which yields a [`FanOut`]. The `relay` then
+//! moves them to queues. Everything that outlives a request is a task of [`start`].
 //!
 //! All progress is in the cluster. This crate has no state but caches, connections and its signing key.
 
 pub mod address;
 mod bus_plan;
+mod commands;
 pub mod costs;
 pub mod cpu_bound;
 mod firing;
 mod plan_cache;
 pub mod policies;
 pub mod ports;
+mod relay;
 mod replay;
+pub mod restore;
 pub mod routing;
 pub mod target_inputs;
 mod topics;
@@ -21,28 +24,37 @@ mod webhooks;
 
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
-use hikyaku_cluster::Node;
+use hikyaku_queue::PartitionId;
+use tokio::task::JoinSet;
 
+pub use commands::emit::{EMIT_BODIES_MAX, EMIT_BYTES_MAX};
+pub use commands::replays::{HistoryPage, ReplayStatus, RunningReplay};
+pub use commands::ticks::{DuePage, DueSource, TickStatistics};
+pub use commands::timers::{StoredTimer, TimerList};
+pub use commands::topics::{PublishError, TopicStatistics};
 pub use firing::FIRING_STATUS;
+pub use relay::shared::TopicCounts;
 pub use topics::fan_out::FanOut;
 pub use topics::plans::Plan;
 pub use topics::queue_access::{DEAD_LETTER_QUEUE_NEEDS_POLICY, NamedQueue, QUEUE_NEEDS_POLICY};
-pub use topics::render::{outgoing, render};
-pub use topics::restored::describe;
+pub use topics::render::outgoing;
 pub use topics::signer::EnvelopeSigner;
-pub use topics::{TopicConfig, Topics, records};
+pub use topics::{Delivery, TopicConfig, records};
 pub use webhooks::budget::WebhookUsage;
 pub use webhooks::config::WebhookConfig;
 pub use webhooks::endpoint::Endpoint;
 
-/// Delivers to HTTP subscriptions, fires ticks and runs replays until the future is dropped. It is boxed so that it is
-/// compiled in this crate, in parallel with the caller's.
-#[inline(never)]
-pub fn run(node: Arc<Node>, topics: Arc<Topics>) -> BoxFuture<'static, ()> {
-    Box::pin(async {
-        let pushers = webhooks::supervisor::supervise(Arc::clone(&node), Arc::clone(&topics));
-        let ticks = firing::run(Arc::clone(&node), Arc::clone(&topics));
-        tokio::join!(pushers, ticks, replay::supervise(node, topics));
-    })
+/// Relays outboxes, delivers to HTTP subscriptions, fires ticks and runs replays until the result is dropped.
+pub fn start(delivery: &Arc<Delivery>) -> JoinSet<()> {
+    let (node, mut tasks) = (&delivery.node, JoinSet::new());
+    for partition in (0..node.router().routes().len() as u32).map(PartitionId) {
+        tasks.spawn(relay::relay(Arc::clone(delivery), partition));
+    }
+    tasks.spawn(webhooks::supervisor::supervise(
+        Arc::clone(node),
+        Arc::clone(delivery),
+    ));
+    tasks.spawn(firing::run(Arc::clone(node), Arc::clone(delivery)));
+    tasks.spawn(replay::supervise(Arc::clone(node), Arc::clone(delivery)));
+    tasks
 }

@@ -2,7 +2,8 @@
 
 use hikyaku_aws::error::AwsError;
 use hikyaku_aws::protocol::ServiceError;
-use hikyaku_cluster::{AUDIT_OK, AuditActor, AuditRecord, AuditRule, AuditTrail, Node};
+use hikyaku_records::Records;
+use hikyaku_records::{AUDIT_OK, AuditActor, AuditRecord, AuditRule, AuditTrail};
 
 use crate::context::RequestContext;
 
@@ -11,32 +12,32 @@ pub(crate) const WEB_IDENTITY: &str = "web_identity";
 
 /// The trail of a running request. It is dropped unfinished when the client disconnects.
 pub(crate) struct Running<'a> {
-    pub(crate) node: &'a Node,
+    pub(crate) records: &'a Records,
     pub(crate) trail: AuditTrail,
 }
 
 impl Drop for Running<'_> {
     fn drop(&mut self) {
-        self.trail.abandon(self.node);
+        self.trail.abandon(self.records);
     }
 }
 
 /// Runs an action between the records of its intent and its outcome.
 pub(crate) async fn audited<T, E: ServiceError>(
-    node: &Node,
+    records: &Records,
     trail: AuditTrail,
     rule: AuditRule,
     action: impl Future<Output = Result<T, E>>,
 ) -> Result<T, E> {
-    let trail = &mut Running { node, trail }.trail;
-    let result = match trail.begin(node, rule).await {
+    let trail = &mut Running { records, trail }.trail;
+    let result = match trail.begin(records, rule).await {
         Ok(()) => action.await,
         Err(_) => Err(AwsError::service_unavailable().into()),
     };
     let outcome = result
         .as_ref()
         .map_or_else(|error| error.shape().name, |_| AUDIT_OK);
-    trail.finish(node, outcome).await;
+    trail.finish(records, outcome).await;
     result
 }
 
@@ -60,7 +61,7 @@ pub(crate) fn trail<A, G>(call: &RequestContext<'_, A, G>, action: &str) -> Audi
         record.actor.role = Some(session.role.name.clone());
         record.set_detail("session", &session.name);
     }
-    AuditTrail::new(call.node, record)
+    AuditTrail::new(call.records(), record)
 }
 
 /// Adds a detail of several items, unless there are none.

@@ -7,8 +7,9 @@ use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::arn::Regions;
 use hikyaku_aws::protocol::{Answer, Protocol};
 use hikyaku_cluster::{BodyPermit, Node, Turn};
-use hikyaku_delivery::Topics;
+use hikyaku_delivery::Delivery;
 use hikyaku_delivery::policies::PolicyCache;
+use hikyaku_records::Records;
 use tokio::sync::watch;
 
 use crate::auth::authenticate::Access;
@@ -47,7 +48,7 @@ pub(crate) struct RequestContext<'a, A, G> {
     /// Parsed resource policies.
     pub(crate) policies: &'a PolicyCache,
     /// What publishes and subscriptions need.
-    pub(crate) topics: &'a Topics,
+    pub(crate) delivery: &'a Delivery,
     /// Limits of tenants.
     pub(crate) limits: &'a GatewayLimits,
     /// The rates on this node; `None` for an operator, to whom no rate limit applies.
@@ -88,7 +89,7 @@ impl<'a> RequestContext<'a, (), ()> {
             user_agent: self.user_agent,
             access_key: self.access_key,
             policies: self.policies,
-            topics: self.topics,
+            delivery: self.delivery,
             limits: self.limits,
             limiter: self.limiter,
             base_url: self.base_url,
@@ -101,6 +102,13 @@ impl<'a> RequestContext<'a, (), ()> {
             stop: self.stop,
             permits: Mutex::default(),
         }
+    }
+}
+
+impl<'a, A, G> RequestContext<'a, A, G> {
+    /// The usage and the audit log.
+    pub(crate) fn records(&self) -> &'a Records {
+        self.delivery.records()
     }
 }
 

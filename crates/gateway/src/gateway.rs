@@ -9,14 +9,14 @@ mod tenant_tokens;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock, RwLock};
-use std::time::Duration;
 
-use hikyaku_cluster::{ConditionKind, Node, RelaySettings};
+use hikyaku_cluster::{ConditionKind, Node};
 use hikyaku_delivery::policies::PolicyCache;
-use hikyaku_delivery::{Topics, WebhookUsage, describe, render};
+use hikyaku_delivery::{Delivery, WebhookUsage};
 use hikyaku_metadata::{DEFAULT_WEIGHT, TenantId};
+use hikyaku_records::Records;
 use rustls::ServerConfig;
-use tokio::sync::{Notify, watch};
+use tokio::sync::watch;
 
 use crate::auth::authenticate::Access;
 use crate::config::GatewayConfig;
@@ -32,7 +32,7 @@ pub(crate) const NO_HOST: &str = "localhost";
 /// The AWS-compatible endpoint of one node.
 pub struct Gateway {
     /// Set when the node is part of a cluster.
-    pub(crate) node: OnceLock<Arc<Node>>,
+    pub(crate) delivery: OnceLock<Arc<Delivery>>,
     /// What the node waits for until then.
     startup_status: watch::Receiver<String>,
     pub(crate) startup_gate: StartupGate,
@@ -42,11 +42,6 @@ pub struct Gateway {
     sources: RwLock<Vec<MetricsSource>>,
     /// The parsed policies of queues.
     pub(crate) policies: Arc<PolicyCache>,
-    pub(crate) topics: Arc<Topics>,
-    /// Notified when `node` is set.
-    node_set: Notify,
-    /// Held by the listener whose task runs the pushers of HTTP subscriptions.
-    pushing: tokio::sync::Mutex<()>,
     /// The URL of the first listener, for links in what operators publish without a `public_url`.
     own_url: OnceLock<String>,
     edit_locks: EditLocks,
@@ -58,14 +53,6 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// The endpoint of a node that is part of a cluster.
-    pub fn new(node: Arc<Node>, config: GatewayConfig, access: Access) -> Self {
-        let (_, startup_status) = watch::channel(String::new());
-        let gateway = Self::without_node(startup_status, config, access);
-        gateway.set_node(node);
-        gateway
-    }
-
     /// An endpoint without a node yet: it answers requests with errors that SDKs retry, and `/readyz` with what the
     /// node waits for.
     pub fn without_node(
@@ -74,21 +61,12 @@ impl Gateway {
         access: Access,
     ) -> Self {
         let policies = Arc::new(PolicyCache::new(config.organisation_id.clone()));
-        let topics = Topics::new(
-            &config.topics,
-            Arc::clone(&policies),
-            &config.region,
-            access.uses_signed_region(),
-        );
         Self {
-            topics: Arc::new(topics),
-            node_set: Notify::new(),
-            pushing: tokio::sync::Mutex::default(),
             edit_locks: EditLocks::default(),
             own_url: OnceLock::new(),
             limiter: Limiter::new(&config.limits),
             metrics: Metrics::new(ServiceId::ALL.map(ServiceId::labels), &config.shown_queues),
-            node: OnceLock::new(),
+            delivery: OnceLock::new(),
             startup_status,
             startup_gate: StartupGate::default(),
             policies,
@@ -100,25 +78,33 @@ impl Gateway {
         }
     }
 
-    /// From now on requests are answered with this node.
+    /// From now on requests are answered with the node of these records. The caller starts the background work of the result.
     ///
     /// # Panics
     /// When there is a node already.
-    pub fn set_node(&self, node: Arc<Node>) {
+    pub fn set_node(&self, records: &Arc<Records>) -> Arc<Delivery> {
+        let node = records.node();
         node.share_body_memory(self.limiter.bodies.clone());
         let connections = Arc::clone(&self.limiter.connections);
         node.count_connections_with(move |tenant| connections.of_tenant(tenant));
-        node.start_relays(RelaySettings {
-            render,
-            describe,
-            stored_bytes_max: self.config.limits.tenant_stored_bytes.map(Into::into),
-            buffer_capacity: self.config.topics.backlog_messages,
-            inherited_grace: Duration::from_millis(self.config.topics.inherited_grace_ms),
-        });
-        let first = self.node.set(node).is_ok();
+        let config = &self.config;
+        let delivery = Arc::new(Delivery::new(
+            Arc::clone(records),
+            &config.topics,
+            Arc::clone(&self.policies),
+            &config.region,
+            self.access().uses_signed_region(),
+            config.limits.tenant_stored_bytes.map(Into::into),
+        ));
+        let first = self.delivery.set(Arc::clone(&delivery)).is_ok();
         assert!(first, "an endpoint has one node");
         self.report_policy_mistakes();
-        self.node_set.notify_one();
+        delivery
+    }
+
+    /// `None` until the node is part of a cluster.
+    pub(crate) fn node(&self) -> Option<&Arc<Node>> {
+        self.delivery.get().map(|delivery| delivery.node())
     }
 
     /// Replaces the access keys and users. Requests under way go on.
@@ -128,7 +114,7 @@ impl Gateway {
     }
 
     fn report_policy_mistakes(&self) {
-        let Some(node) = self.node.get() else { return };
+        let Some(node) = self.node() else { return };
         // Held to the end, so that a reload during startup is reported last.
         let access = self.access.read().expect("no panic under this lock");
         let kind = ConditionKind::PolicyMistake;
@@ -144,7 +130,7 @@ impl Gateway {
 
     /// A tenant's weight for fair shares.
     pub(crate) fn weight_of(&self, tenant: TenantId) -> u32 {
-        let node = self.node.get();
+        let node = self.node();
         node.map_or(DEFAULT_WEIGHT, |it| {
             it.catalogue().limits_of(tenant).weight()
         })
@@ -152,7 +138,9 @@ impl Gateway {
 
     /// What the HTTP subscriptions of each tenant hold on this node.
     pub fn webhook_usage(&self) -> BTreeMap<TenantId, WebhookUsage> {
-        self.topics.webhook_usage()
+        self.delivery
+            .get()
+            .map_or_else(BTreeMap::new, |delivery| delivery.webhook_usage())
     }
 
     /// Adds metrics of another part of the server to `/metrics`.
@@ -182,8 +170,7 @@ impl Gateway {
 
     /// Whether the node is ready, regardless of the startup gate.
     pub fn is_node_ready(&self) -> bool {
-        self.node
-            .get()
+        self.node()
             .is_some_and(|node| node.unready_reason().is_none())
     }
 
@@ -213,16 +200,20 @@ impl Gateway {
         self.metrics.ended_polls()
     }
 
-    /// The metrics of this process, in Prometheus's text format.
-    pub fn metrics_page(&self, node: &Node) -> String {
+    /// The metrics of this process, in Prometheus's text format. Empty until there is a node.
+    pub fn metrics_page(&self) -> String {
+        let Some(delivery) = self.delivery.get() else {
+            return String::new();
+        };
+        let node = delivery.node();
         let is_ready = node.unready_reason().is_none() && !self.draining.load(Ordering::Relaxed);
         let connections = self.limiter.connections.count();
         let sources = self.sources.read().expect("no panic under this lock");
-        let mut page = self.metrics.page(node, is_ready, connections);
+        let mut page = self.metrics.page(delivery, is_ready, connections);
         self.limiter.write_metrics(&mut page);
         self.metrics.exchanges.write(&mut page);
-        write_webhooks(&mut page, &self.topics);
-        write_events(&mut page, &self.topics);
+        write_webhooks(&mut page, delivery);
+        write_events(&mut page, delivery);
         for source in sources.iter() {
             source(&mut page);
         }

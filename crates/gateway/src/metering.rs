@@ -9,8 +9,8 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
 use std::task::{Context, Poll, ready};
 
-use hikyaku_cluster::{Charge, Meter, Quantities};
 use hikyaku_metadata::{QueueRecord, TenantId};
+use hikyaku_records::{Charge, Meter, Quantities};
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 
 /// The usage of a request in progress.

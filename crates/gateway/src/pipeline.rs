@@ -27,11 +27,11 @@ use hikyaku_aws::protocol::json::JSON_CONTENT_TYPE;
 use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::rest::RestRequest;
 use hikyaku_aws::protocol::{self, Input, Protocol, Reply, ServiceError};
-use hikyaku_cluster::{
-    BYTES_PER_COST, Entropy, Node, RequestFailure, ServedRequest, SystemEntropy, Turn, draw_uuid,
-};
+use hikyaku_cluster::{BYTES_PER_COST, Entropy, SystemEntropy, Turn, draw_uuid};
+use hikyaku_delivery::Delivery;
 use hikyaku_delivery::cpu_bound;
 use hikyaku_metadata::TenantId;
+use hikyaku_records::{RequestFailure, ServedRequest};
 use http::header::{CONTENT_TYPE, HOST, USER_AGENT};
 use http::request::Parts;
 use http_body_util::Full;
@@ -86,7 +86,7 @@ struct Target {
 /// A request that is authenticated and within its rate limit, and whose service is selected.
 struct Admitted<'a> {
     target: Target,
-    node: &'a Node,
+    delivery: &'a Delivery,
     caller: &'a Caller,
     input: Input<'a>,
     /// The size of its body and query string.
@@ -240,12 +240,12 @@ impl Pipeline<'_> {
         }
         self.limit(&caller)?;
         self.gateway.startup_gate.wait().await?;
-        let node = self
+        let delivery = self
             .gateway
-            .node
+            .delivery
             .get()
             .ok_or_else(AwsError::service_unavailable)?;
-        caller.record_use(node);
+        caller.record_use(delivery.node());
         if target.action.is_some()
             && let Some(query) = Route::protocol_of_form(self.head, &body)
         {
@@ -273,7 +273,7 @@ impl Pipeline<'_> {
         };
         let request = Admitted {
             target: *target,
-            node,
+            delivery,
             caller: &caller,
             input,
             bytes: (query.len() + body.len()) as u64,
@@ -294,7 +294,7 @@ impl Pipeline<'_> {
 
     /// Counts an invalid or unauthorised request towards its caller's rate limit, and returns the error to respond with.
     fn charge_failure<E: From<AwsError>>(&self, caller: &Caller, error: E) -> E {
-        match self.gateway.node.get() {
+        match self.gateway.node() {
             Some(node) => charge_failure(node, caller.tenant().id, error),
             None => error,
         }
@@ -330,7 +330,8 @@ impl Pipeline<'_> {
         if S::is_billed(result.as_ref().err())
             && let Some(charge) = tally.into_charge(request.caller.tenant().id, S::label(action))
         {
-            self.charges.push(request.node.meter(), charge);
+            self.charges
+                .push(request.delivery.records().meter(), charge);
         }
         match result {
             Ok(output) => self.succeeded::<S>(target, action, output, messages),
@@ -370,7 +371,7 @@ impl Pipeline<'_> {
         let user_agent = self.head.headers.get(USER_AGENT);
         let user_agent = user_agent.map(|it| String::from_utf8_lossy(it.as_bytes()));
         let mut context = RequestContext {
-            node: request.node,
+            node: request.delivery.node(),
             access: &access,
             action,
             protocol: request.target.protocol,
@@ -382,7 +383,7 @@ impl Pipeline<'_> {
             user_agent: user_agent.as_deref(),
             access_key: caller.access_key_id(),
             policies: &gateway.policies,
-            topics: &gateway.topics,
+            delivery: request.delivery,
             limits: &gateway.config.limits,
             limiter: Some(&gateway.limiter),
             base_url: &self.base_url(),
@@ -400,7 +401,7 @@ impl Pipeline<'_> {
         trace::describe(context.tenant, S::destination(&parsed));
         context.granted = S::authorise(&parsed, &context).await.map_err(failed)?;
         let (owner, class) = (S::owner(&context), S::request_class(action));
-        admit_request(request.node, owner, class, request.bytes)?;
+        admit_request(request.delivery.node(), owner, class, request.bytes)?;
         let body = S::run(parsed, &context).await?;
         let permits = context.permits.into_inner();
         let permits = permits.expect("no panic under this lock");
@@ -470,9 +471,9 @@ impl Pipeline<'_> {
         if let Some(action) = action {
             self.gateway.metrics.requests.time(action, took);
         }
-        if let Some(node) = self.gateway.node.get() {
+        if let Some(delivery) = self.gateway.delivery.get() {
             let may_wait = action.is_some_and(|action| action.operation_type == Some("receive"));
-            node.time_series().count(&ServedRequest {
+            delivery.records().time_series().count(&ServedRequest {
                 tenant: outcome.tenant,
                 failure: outcome.failure(),
                 latency: (!may_wait).then_some(took),
@@ -493,7 +494,7 @@ impl Pipeline<'_> {
     }
 
     fn entropy(&self) -> &dyn Entropy {
-        let entropy = self.gateway.node.get().map(|node| node.entropy());
+        let entropy = self.gateway.node().map(|node| node.entropy());
         entropy.unwrap_or(&SystemEntropy)
     }
 

@@ -4,8 +4,8 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Instant;
 
-use hikyaku_cluster::{Node, Resources, Sampling};
 use hikyaku_gateway::Gateway;
+use hikyaku_records::{Records, Resources, Sampling};
 use hikyaku_storage::{Log, LogStats};
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
@@ -30,7 +30,7 @@ struct Counters {
 
 /// Starts to report the samples of this process. A router has no log.
 pub(crate) fn start_sampling(
-    node: &Arc<Node>,
+    records: &Arc<Records>,
     config: &Config,
     gateway: Arc<Gateway>,
     log: Option<Log>,
@@ -49,7 +49,7 @@ pub(crate) fn start_sampling(
             ("descriptors_max", getrlimit(Resource::Nofile).current),
         ],
     };
-    Sampling::start(Arc::clone(node), Box::new(resources))
+    Sampling::start(Arc::clone(records), Box::new(resources))
 }
 
 impl Resources for ProcessResources {

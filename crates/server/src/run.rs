@@ -31,13 +31,14 @@ use crate::volume::node_id;
 use crate::volume::permissions;
 use crate::volume::time_notes::VolumeTime;
 use hikyaku_cluster::{
-    Clock, Entropy, Founded, Founding, FoundingSettings, KnownCluster, MemoryCopy, Metering, Node,
-    NodeParts, NodeSettings, PartitionLimits, PeerWallClock, StartError, SystemClock,
-    SystemEntropy, WrappingKeys, find_cluster,
+    Clock, Entropy, Founded, Founding, FoundingSettings, KnownCluster, MemoryCopy, Node, NodeParts,
+    NodeSettings, PartitionLimits, PeerWallClock, StartError, SystemClock, SystemEntropy,
+    WrappingKeys, find_cluster,
 };
 use hikyaku_gateway::StartupGate;
 use hikyaku_metadata::{JoinNode, PlacementLimits};
 use hikyaku_raft::{FoundingPeers, Identity, Net, Peers, Process, RaftNode, certificate_name};
+use hikyaku_records::{Metering, Records};
 use hikyaku_storage::{Disk, Log, LogConfig, OpenError, RealDisk, Work, quarantine};
 use std::future::Future;
 use std::path::Path;
@@ -191,15 +192,18 @@ async fn run_router(
     };
     let settings = node_settings(&config, id, found.cluster, false);
     let node = Node::start(settings, parts).await?;
-    let metering = Metering::start(Arc::clone(&node));
-    let sampling = start_sampling(&node, &config, clients.gateway(), None);
-    clients.set_node(&node);
-    operators.set_node(&node);
+    let records = Records::start(Arc::clone(&node));
+    let metering = Metering::start(Arc::clone(&records));
+    let sampling = start_sampling(&records, &config, clients.gateway(), None);
+    let mut delivering = hikyaku_delivery::start(&clients.set_node(&records));
+    operators.set_node(&records);
     let reason = stop_requested(stop_signal, operators.stop_orders()).await;
     let mut shutdown = Shutdown::start(reason, stop_times);
     clients.close(&mut shutdown).await;
+    delivering.shutdown().await;
     tokio::join!(metering.stop(), sampling.stop());
     shutdown.transfer_leaderships(&node).await;
+    records.close_audit_log().await;
     node.stop().await;
     traces.stop().await;
     shutdown.finish().map_err(RunError::Refused)
@@ -300,11 +304,12 @@ async fn run_storage(
     let node = started?;
     founding.set_node(&node);
     node.start_issuer_fetcher(Arc::new(HttpIssuers::from_environment()));
-    let metering = Metering::start(Arc::clone(&node));
-    let series = SavedSeries::load(Arc::clone(&node), &config.data_dir);
-    let sampling = start_sampling(&node, &config, clients.gateway(), Some(log.clone()));
-    clients.set_node(&node);
-    operators.set_node(&node);
+    let records = Records::start(Arc::clone(&node));
+    let metering = Metering::start(Arc::clone(&records));
+    let series = SavedSeries::load(Arc::clone(&records), &config.data_dir);
+    let sampling = start_sampling(&records, &config, clients.gateway(), Some(log.clone()));
+    let mut delivering = hikyaku_delivery::start(&clients.set_node(&records));
+    operators.set_node(&records);
     let groups_founded = async {
         node.groups_founded().await;
         match retry_while_full(|| founding.groups_founded()).await {
@@ -320,8 +325,10 @@ async fn run_storage(
     };
     let mut shutdown = Shutdown::start(reason, stop_times);
     clients.close(&mut shutdown).await;
+    delivering.shutdown().await;
     tokio::join!(metering.stop(), sampling.stop());
     shutdown.transfer_leaderships(&node).await;
+    records.close_audit_log().await;
     node.stop().await;
     level_marker.update(&node).await;
     log.close().await;

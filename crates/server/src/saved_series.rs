@@ -5,22 +5,22 @@ use std::io::{self, BufReader, BufWriter, Write};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hikyaku_cluster::Node;
+use hikyaku_records::Records;
 use tokio::task::{JoinHandle, spawn_blocking};
 
 const FILE: &str = "time-series.json";
 
 pub(crate) struct SavedSeries {
-    node: Arc<Node>,
+    records: Arc<Records>,
     path: PathBuf,
     loading: JoinHandle<()>,
 }
 
 impl SavedSeries {
     /// Loads and removes the file in the background.
-    pub(crate) fn load(node: Arc<Node>, data_dir: &Path) -> Self {
+    pub(crate) fn load(records: Arc<Records>, data_dir: &Path) -> Self {
         let path = data_dir.join(FILE);
-        let (target, source) = (Arc::clone(&node), path.clone());
+        let (target, source) = (Arc::clone(&records), path.clone());
         let loading = spawn_blocking(move || {
             if let Err(error) = read(&target, &source)
                 && error.kind() != io::ErrorKind::NotFound
@@ -29,7 +29,7 @@ impl SavedSeries {
             }
         });
         Self {
-            node,
+            records,
             path,
             loading,
         }
@@ -40,7 +40,7 @@ impl SavedSeries {
         // A panic of either task is logged by its hook.
         let _ = self.loading.await;
         let saving = spawn_blocking(move || {
-            if let Err(error) = write(&self.node, &self.path) {
+            if let Err(error) = write(&self.records, &self.path) {
                 tracing::warn!(%error, "failed to save the console's time series");
                 // Otherwise the next start removes it.
                 let _ = fs::remove_file(&self.path);
@@ -50,14 +50,18 @@ impl SavedSeries {
     }
 }
 
-fn read(node: &Node, path: &Path) -> io::Result<()> {
+fn read(records: &Records, path: &Path) -> io::Result<()> {
     let reader = BufReader::new(File::open(path)?);
     fs::remove_file(path)?;
-    node.time_series().load(node.cluster_id(), reader)
+    records
+        .time_series()
+        .load(records.node().cluster_id(), reader)
 }
 
-fn write(node: &Node, path: &Path) -> io::Result<()> {
+fn write(records: &Records, path: &Path) -> io::Result<()> {
     let mut writer = BufWriter::new(File::create(path)?);
-    node.time_series().save(node.cluster_id(), &mut writer)?;
+    records
+        .time_series()
+        .save(records.node().cluster_id(), &mut writer)?;
     writer.flush()
 }

@@ -13,9 +13,12 @@ use hikyaku_cluster::{
     CatalogueCopy, Clock, MemoryCopy, Node, NodeParts, NodeSettings, PartitionLimits,
     PeerWallClock, StartError, TimeNotes, WrappingKeys,
 };
+use hikyaku_delivery::policies::PolicyCache;
+use hikyaku_delivery::{Delivery, TopicConfig};
 use hikyaku_metadata::{JoinNode, PlacementLimits};
 use hikyaku_proto::founding;
 use hikyaku_raft::{FoundingCalls, Identity, Net, Peers, RaftConfig, RaftNode};
+use hikyaku_records::Records;
 use hikyaku_storage::{Log, LogConfig, SimDisk, Work};
 
 pub use clock::PausedClock;
@@ -24,6 +27,19 @@ pub use network::Wires;
 /// The peer address of a node.
 pub fn address(node: u64) -> String {
     format!("node-{node}")
+}
+
+/// The commands of topics, timers and replays on a node, without their background work.
+pub fn delivery_of(node: &Arc<Node>) -> Delivery {
+    let (records, policies) = (Records::start(Arc::clone(node)), PolicyCache::new(None));
+    Delivery::new(
+        records,
+        &TopicConfig::default(),
+        Arc::new(policies),
+        "us-east-1",
+        false,
+        None,
+    )
 }
 
 /// A node to be started. A test may change any field first.

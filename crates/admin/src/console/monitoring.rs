@@ -3,8 +3,10 @@
 
 use futures_util::future::BoxFuture;
 use hikyaku_admin_api::{Declaration, Permission, RequestKind};
-use hikyaku_cluster::{Node, SeriesRange, SeriesSubject};
+use hikyaku_cluster::Node;
 use hikyaku_metadata::{QueueRole, TenantId};
+use hikyaku_records::Records;
+use hikyaku_records::{SeriesRange, SeriesSubject};
 use serde_json::{Map, Value, json};
 use tonic::Status;
 
@@ -59,13 +61,14 @@ impl Operation for Read {
 
 impl Handler for Read {
     fn handle<'a>(self, call: &'a mut Call<'_>) -> BoxFuture<'a, Result<Value, Status>> {
-        let (node, caller) = (call.service.node(), &call.caller);
+        let (records, caller) = (call.service.records(), &call.caller);
         Box::pin(async move {
-            let node = &node?;
+            let records = &records?;
+            let node = records.node();
             let (range, subject) = match self {
                 Self::Status => return cluster(node).await,
-                Self::Processes => return Ok(processes(node).await),
-                Self::Traffic => return Ok(traffic(node, caller).await),
+                Self::Processes => return Ok(processes(records).await),
+                Self::Traffic => return Ok(traffic(records, caller).await),
                 Self::ClusterSeries(range) => (range, SeriesSubject::Cluster),
                 Self::TenantSeries(range, tenant) => (
                     range,
@@ -76,7 +79,7 @@ impl Handler for Read {
                     find_queue(node, find_tenant(node, caller, &tenant)?, &queue)?,
                 ),
             };
-            chart(node, caller, subject, &range).await
+            chart(records, caller, subject, &range).await
         })
     }
 
@@ -105,7 +108,7 @@ fn find_queue(node: &Node, tenant: TenantId, name: &str) -> Result<SeriesSubject
 }
 
 async fn chart(
-    node: &Node,
+    records: &Records,
     caller: &Caller,
     subject: SeriesSubject,
     range: &str,
@@ -120,7 +123,7 @@ async fn chart(
             ));
         }
     };
-    let mut chart = node.chart(subject, range).await;
+    let mut chart = records.chart(subject, range).await;
     if !caller.role.grants(Permission::ViewCluster) {
         chart.events.clear();
     }
@@ -136,8 +139,8 @@ async fn chart(
     }))
 }
 
-async fn traffic(node: &Node, caller: &Caller) -> Value {
-    let traffic = node.recent_traffic(caller.scope).await;
+async fn traffic(records: &Records, caller: &Caller) -> Value {
+    let traffic = records.recent_traffic(caller.scope).await;
     let tenants = traffic
         .iter()
         .flatten()
@@ -148,8 +151,8 @@ async fn traffic(node: &Node, caller: &Caller) -> Value {
     json!({ "known": traffic.is_some(), "tenants": tenants })
 }
 
-async fn processes(node: &Node) -> Value {
-    let processes = node.process_samples().await.into_iter().map(|sample| {
+async fn processes(records: &Records) -> Value {
+    let processes = records.process_samples().await.into_iter().map(|sample| {
         let mut shown = json!({
             "node": names::id(sample.node),
             "router": sample.is_router,

@@ -3,7 +3,7 @@
 //! Only the fields in an action's row are recorded. They are read from JSON, so that an invalid request has a target too.
 
 use hikyaku_admin_api::admin_operations;
-use hikyaku_cluster::AuditRule;
+use hikyaku_records::AuditRule;
 use hikyaku_sns::redaction::redacted;
 use hikyaku_sqs::action::Action;
 use serde_json::Value;

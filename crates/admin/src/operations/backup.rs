@@ -1,8 +1,8 @@
 //! The RPCs that `hikyaku backup create` reads the cluster with.
 
-use hikyaku_cluster::AuditRule;
 use hikyaku_metadata::{EncodedChange, FormatLevel};
 use hikyaku_proto::{Message, admin as wire, node};
+use hikyaku_records::AuditRule;
 use tonic::Status;
 
 use super::request::unavailable;

@@ -1,10 +1,11 @@
 //! Operations on the cluster and its nodes.
 
-use hikyaku_cluster::{AUDIT_OK, AuditRule, FinalizeError, RecoveryError, RecoveryOrder};
+use hikyaku_cluster::{FinalizeError, RecoveryError, RecoveryOrder};
 use hikyaku_metadata::{
     SetNodeState, SetNodeStateError, SetReplication, SetReplicationError, TypedCommand,
 };
 use hikyaku_proto::admin as wire;
+use hikyaku_records::{AUDIT_OK, AuditRule};
 use tokio::sync::oneshot;
 use tonic::Status;
 

@@ -1,10 +1,11 @@
 //! The RPCs for tenants and access keys that earlier releases have. They share the handlers of [`super::v1`].
 
 use hikyaku_admin_api::v1;
-use hikyaku_cluster::{AuditRule, Node};
+use hikyaku_cluster::Node;
 use hikyaku_metadata::{AccessKeyState, TenantId};
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::AccessKeyChange;
+use hikyaku_records::AuditRule;
 use tonic::Status;
 
 use super::request::unavailable;

@@ -164,7 +164,7 @@ impl Node {
     }
 
     /// Whether the cluster has this format level, or reaches it within [`FORMATS_WAIT`].
-    pub(crate) async fn wait_for_level(&self, level: FormatLevel) -> bool {
+    pub async fn wait_for_level(&self, level: FormatLevel) -> bool {
         let until = Instant::now() + FORMATS_WAIT;
         while self.catalogue().formats() < level {
             if Instant::now() >= until {

@@ -34,7 +34,7 @@ impl<E: std::error::Error> From<ControlUnavailable> for ControlError<E> {
 
 impl Node {
     /// Runs a command that the metadata may reject.
-    pub(super) async fn execute<T, E: std::error::Error>(
+    pub async fn execute<T, E: std::error::Error>(
         &self,
         command: impl TypedCommand<Reply = Result<T, E>>,
     ) -> Result<T, ControlError<E>> {
@@ -43,7 +43,7 @@ impl Node {
     }
 
     /// Keeps attributes out of the log while some member could not decode them.
-    pub(super) async fn check_level(&self, attributes: &Attributes) -> Result<(), AttributeError> {
+    pub async fn check_level(&self, attributes: &Attributes) -> Result<(), AttributeError> {
         self.require_level(attributes.tagged.required_level()).await
     }
 

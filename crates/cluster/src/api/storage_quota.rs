@@ -2,12 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use hikyaku_metadata::{QueueRecord, TenantId};
+use hikyaku_metadata::TenantId;
 use hikyaku_queue::QueueId;
 
 use crate::node::Node;
 use crate::partition::StorageCharge;
-use crate::relay::admission::Quota;
 use crate::router::stored_bytes::TooManyBytes;
 
 impl Node {
@@ -15,12 +14,6 @@ impl Node {
     /// at a leader that does not respond are missing.
     pub async fn storage_of(&self, tenant: TenantId) -> BTreeMap<QueueId, StorageCharge> {
         self.router().storage_of(tenant, self.catalogue()).await
-    }
-
-    /// Whether a queue's owner has room for a message that another tenant delivers without an outbox.
-    pub async fn admit_delivery(&self, queue: &QueueRecord, size_bytes: u32) -> bool {
-        let quota = Quota::of(queue, self.relays(), self.router(), self.catalogue()).await;
-        quota.is_none_or(|quota| quota.admit_foreign(size_bytes))
     }
 
     /// Admits messages of these sizes, in bytes, for a tenant that may store `limit` bytes: one result each,

@@ -28,7 +28,7 @@ use crate::ports::{Clock, Entropy};
 
 /// The data keys of all tenants, as far as this process has needed them.
 pub struct DataKeys {
-    pub wrapping: WrappingKeys,
+    pub(crate) wrapping: WrappingKeys,
     pub(super) catalogue: Arc<Catalogue>,
     control: Arc<ControlPlane>,
     pub(super) clock: Arc<dyn Clock>,
@@ -66,7 +66,7 @@ pub(super) enum Reload {
 }
 
 impl DataKeys {
-    pub fn new(
+    pub(crate) fn new(
         wrapping: WrappingKeys,
         control: Arc<ControlPlane>,
         catalogue: Arc<Catalogue>,

@@ -43,7 +43,7 @@ impl SuppliedKeys {
     }
 
     /// Decrypts a body with these keys, or else with those of the catalogue. Returns plaintext unchanged.
-    pub(crate) async fn open(&self, mut body: Bytes, keys: &DataKeys) -> Result<Bytes, KeyError> {
+    pub async fn open(&self, mut body: Bytes, keys: &DataKeys) -> Result<Bytes, KeyError> {
         let is_stored = |header: Header| {
             let owner = keys.catalogue.tenant(header.tenant);
             owner.is_some_and(|owner| owner.ring.keys.contains_key(&header.key))

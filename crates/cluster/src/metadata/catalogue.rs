@@ -364,7 +364,7 @@ impl Catalogue {
     }
 
     /// The highest queue id in the copy, or in what the metadata lost of it.
-    pub(crate) fn highest_queue(&self) -> QueueId {
+    pub fn highest_queue(&self) -> QueueId {
         let (state, lost) = (self.read(), self.lost());
         let lost = lost.queues.keys().next_back().copied();
         lost.unwrap_or_else(|| state.highest_queue())

@@ -12,7 +12,6 @@ use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::held_snapshots::HeldSnapshots;
 use crate::router::Router;
-use crate::usage::meter::Meter;
 
 /// Shared by the tasks of a node.
 pub struct ClusterView {
@@ -32,8 +31,6 @@ pub struct ClusterView {
     pub conditions: Arc<Conditions>,
     /// Shares background work between tenants.
     pub background: Background,
-    /// The usage that this process has counted.
-    pub meter: Arc<Meter>,
     /// The snapshots that backups are reading.
     pub snapshots: HeldSnapshots,
 }

@@ -31,9 +31,8 @@ use crate::metadata::barrier_descriptors::BarrierDescriptors;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::dissemination::Dissemination;
 use crate::node::settings::{NodeSettings, StartError};
-use crate::partition::{BusyQueue, Expirations, LeaderTask, LeaderTaskParts};
+use crate::partition::{BusyQueue, Expirations, LeaderTask, LeaderTaskParts, Wakeups};
 use crate::ports::{ApplyObserver, Entropy};
-use crate::relay::shared::Relays;
 use crate::state_machines::{
     METADATA_GROUP, MetadataMachine, PartitionMachine, group_number, group_with_number,
 };
@@ -61,8 +60,8 @@ pub struct LocalReplicas {
     pub expirations: Arc<Expirations>,
     /// Receives the queues that are too busy for their partition.
     pub busy: mpsc::Sender<BusyQueue>,
-    /// Woken by the leaders of partitions.
-    pub relays: Arc<Relays>,
+    /// Notified by the leaders of partitions.
+    pub wakeups: Arc<Wakeups>,
     /// Observes what the partitions apply.
     pub observer: Option<Arc<dyn ApplyObserver>>,
     /// The open replicas. A damaged one is kept here without tasks.
@@ -468,9 +467,7 @@ impl LocalReplicas {
             refusals: Arc::clone(&self.refusals),
             expirations: Arc::clone(&self.expirations),
             busy: self.busy.clone(),
-            relay: Arc::clone(&self.relays.of(partition).wake),
-            replays: Arc::clone(&self.relays.replays),
-            firing: Arc::clone(&self.relays.firing),
+            wakeups: Arc::clone(&self.wakeups),
         };
         let (handle, serve) = LeaderTask::start(parts, open.stop.subscribe());
         open.tasks.spawn(serve);

@@ -32,7 +32,7 @@ use hikyaku_raft::{DiskSpace, RaftNode};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 
-use crate::audit::buffer::AuditBuffer;
+use crate::extension::CollectorSlot;
 use crate::health::Conditions;
 use crate::issuers::requests::Issuers;
 use crate::limits::body_memory::BodyMemory;
@@ -45,14 +45,10 @@ use crate::metadata::catalogue_check::TRUSTED_FOR;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
-use crate::partition::{Expirations, PartitionHandle};
+use crate::partition::{Expirations, PartitionHandle, Wakeups};
 use crate::ports::{Clock, Entropy};
-use crate::relay::shared::Relays;
 use crate::router::Router;
 use crate::router::stored_bytes::StoredBytes;
-use crate::time_series::service::TimeSeries;
-use crate::usage::history::History;
-use crate::usage::meter::Meter;
 use key_use::KeyUse;
 use local_replicas::LocalReplicas;
 use log_time_notes::TimeKeeper;
@@ -77,13 +73,11 @@ pub struct Node {
     expirations: Arc<Expirations>,
     settings_sync: Arc<SettingsSync>,
     stored_bytes: StoredBytes,
-    relays: Arc<Relays>,
-    audit_buffer: Arc<AuditBuffer>,
+    pub(crate) wakeups: Arc<Wakeups>,
     demand: Arc<DemandReports>,
     limit_rejections: LimitRejections,
     time_keeper: Option<Arc<TimeKeeper>>,
-    time_series: Arc<TimeSeries>,
-    usage_history: tokio::sync::Mutex<History>,
+    pub(crate) collector: Arc<CollectorSlot>,
     stop: watch::Sender<bool>,
     tasks: Mutex<JoinSet<()>>,
 }
@@ -163,31 +157,6 @@ impl Node {
     /// The bytes that tenants have stored.
     pub(crate) fn stored_bytes(&self) -> &StoredBytes {
         &self.stored_bytes
-    }
-
-    /// The relays of this node, and its counts of published messages.
-    pub(crate) fn relays(&self) -> &Relays {
-        &self.relays
-    }
-
-    /// Counts the billed requests of this process.
-    pub fn meter(&self) -> &Arc<Meter> {
-        &self.view.meter
-    }
-
-    /// The cluster's usage, as far as this process has read it. The lock lets one reader at a time advance it.
-    pub(crate) fn usage_history(&self) -> &tokio::sync::Mutex<History> {
-        &self.usage_history
-    }
-
-    /// This process's part in the console's time series.
-    pub fn time_series(&self) -> &Arc<TimeSeries> {
-        &self.time_series
-    }
-
-    /// The audit records that are not stored yet.
-    pub(crate) fn audit_buffer(&self) -> &AuditBuffer {
-        &self.audit_buffer
     }
 
     /// The state of the limits on tenants' rates and connections.

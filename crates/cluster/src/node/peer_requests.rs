@@ -1,6 +1,6 @@
 //! Answers the requests of other nodes.
 
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -13,6 +13,7 @@ use hikyaku_raft::NodeCalls;
 use tokio::time::Instant;
 
 use crate::consumer::Consumer;
+use crate::extension::CollectorSlot;
 use crate::formats::older_peers::{
     can_read, downgrade_delivery, reject_join, reject_option_tags, router_supports_queue,
 };
@@ -28,7 +29,6 @@ use crate::router::counts::counts_to_wire;
 use crate::router::largest_groups::groups_to_wire;
 use crate::router::peek::{look_from_wire, messages_to_wire};
 use crate::router::queue_numbers::{QueueSet, numbers_to_wire};
-use crate::time_series::service::TimeSeries;
 use crate::trace;
 
 /// The longest wait that another node may ask for: the 20 seconds of SQS, and time for the way.
@@ -55,7 +55,7 @@ pub struct PeerRequestHandler {
     /// Fetches the keys of issuers.
     pub issuers: Arc<Fetcher>,
     /// Collects the samples of all processes.
-    pub time_series: Arc<TimeSeries>,
+    pub collector: Arc<CollectorSlot>,
 }
 
 impl PeerRequestHandler {
@@ -342,14 +342,20 @@ impl NodeCalls for PeerRequestHandler {
         &self,
         request: wire::SamplesRequest,
     ) -> BoxFuture<'_, wire::SamplesResponse> {
-        Box::pin(self.time_series.record(request))
+        match self.collector.get().and_then(Weak::upgrade) {
+            Some(collector) => collector.record(request),
+            None => Box::pin(async { Default::default() }),
+        }
     }
 
     fn time_series(
         &self,
         request: wire::TimeSeriesRequest,
     ) -> BoxFuture<'_, wire::TimeSeriesResponse> {
-        Box::pin(self.time_series.read(request))
+        match self.collector.get().and_then(Weak::upgrade) {
+            Some(collector) => collector.read(request),
+            None => Box::pin(async { Default::default() }),
+        }
     }
 
     fn tenant_load(

@@ -26,7 +26,6 @@ use super::snapshot_monitor::monitor_snapshots;
 use super::spread_scaler::{BUSY_QUEUES_WAITING, SpreadScaler};
 use super::volume_monitor::monitor_volume;
 use super::zone_monitor::monitor_zones;
-use crate::audit::writer::write_audit_log;
 use crate::encryption::data_keys::DataKeys;
 use crate::encryption::monitor::monitor_keys;
 use crate::issuers::fetcher::{Fetcher, IssuerClient};
@@ -40,15 +39,13 @@ use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
 use crate::metadata::notifier::ChangeNotifier;
+use crate::partition::Wakeups;
 use crate::ports::ApplyObserver;
-use crate::relay::relay;
-use crate::relay::shared::{RelaySettings, Relays};
 use crate::router::Router;
 use crate::router::leader_table::GroupRoute;
 use crate::router::return_unread::return_unread;
 use crate::router::stored_bytes::StoredBytes;
 use crate::state_machines::{METADATA_GROUP, group_of};
-use crate::time_series::service::TimeSeries;
 
 impl Node {
     /// Starts a node. Without replicas it is a router.
@@ -114,7 +111,6 @@ impl Node {
                 Arc::clone(&parts.entropy),
             )),
             conditions: Arc::default(),
-            meter: Arc::default(),
         });
         let dissemination = Arc::new(Dissemination {
             view: Arc::clone(&view),
@@ -139,16 +135,11 @@ impl Node {
             keeper.restore();
             tasks.spawn(until(stop.subscribe(), Arc::clone(keeper).run()));
         }
-        let time_series = TimeSeries::new(
-            Arc::clone(&view),
-            Arc::clone(&parts.clock),
-            settings.memory_bytes,
-        );
         let mut node = Self {
-            time_series: Arc::new(time_series),
+            collector: Arc::default(),
             memory: MemoryBudget::new(settings.memory_bytes),
             settings_sync: Arc::new(SettingsSync::new(settings.cooldown_ms)),
-            relays: Arc::new(Relays::new(settings.partitions)),
+            wakeups: Arc::new(Wakeups::new(settings.partitions)),
             settings,
             raft: parts.replicas,
             local_replicas: None,
@@ -165,9 +156,7 @@ impl Node {
             refusals: Arc::default(),
             expirations: Arc::default(),
             stored_bytes: StoredBytes::default(),
-            audit_buffer: Arc::default(),
             time_keeper,
-            usage_history: tokio::sync::Mutex::default(),
             stop,
             tasks: Mutex::default(),
         };
@@ -178,29 +167,7 @@ impl Node {
         tasks.spawn(return_unread(router, unread, node.stop.subscribe()));
         node.spawn_common_tasks(&mut tasks);
         node.tasks = Mutex::new(tasks);
-        let node = Arc::new(node);
-        let writer = write_audit_log(Arc::downgrade(&node), Arc::clone(&node.audit_buffer));
-        let writer = until(node.stop.subscribe(), writer);
-        node.tasks
-            .lock()
-            .expect("no panic under this lock")
-            .spawn(writer);
-        Ok(node)
-    }
-
-    /// Starts to deliver published messages from the partitions that this node leads. Only the first call has an effect.
-    pub fn start_relays(&self, settings: RelaySettings) {
-        if !self.relays.claim_start(settings) || self.raft.is_none() {
-            return;
-        }
-        let mut tasks = self.tasks.lock().expect("no panic under this lock");
-        for partition in (0..self.settings.partitions).map(PartitionId) {
-            let (view, relays) = (Arc::clone(&self.view), Arc::clone(&self.relays));
-            tasks.spawn(until(
-                self.stop.subscribe(),
-                relay(view, relays, settings, partition),
-            ));
-        }
+        Ok(Arc::new(node))
     }
 
     /// Starts to fetch the keys of issuers whenever this node leads the metadata. Only the first call has an effect.
@@ -235,14 +202,14 @@ impl Node {
             refusals: Arc::clone(&self.refusals),
             expirations: Arc::clone(&self.expirations),
             busy,
-            relays: Arc::clone(&self.relays),
+            wakeups: Arc::clone(&self.wakeups),
             observer,
             open: tokio::sync::Mutex::default(),
         });
         raft.answer(Arc::new(PeerRequestHandler {
             issuers: Arc::clone(&self.issuers.fetcher),
             demand: Arc::clone(&self.demand),
-            time_series: Arc::clone(&self.time_series),
+            collector: Arc::clone(&self.collector),
             view: Arc::clone(view),
             dissemination: Arc::clone(dissemination),
         }));

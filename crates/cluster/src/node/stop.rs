@@ -11,7 +11,6 @@ const TRANSFER_LIMIT: Duration = Duration::from_secs(3);
 impl Node {
     /// Transfers leadership, ends the tasks, and closes the replicas, in this order.
     pub async fn stop(&self) {
-        self.close_audit_log().await;
         let TransferReport { left, .. } = self.transfer_leadership(TRANSFER_LIMIT).await;
         if !left.is_empty() {
             tracing::warn!(

@@ -11,8 +11,8 @@ use hikyaku_metadata::{SourceKind, SubscriptionState};
 use hikyaku_queue::{Flow, QueueId};
 
 use super::handle::PartitionHandle;
+use super::rule_targets::is_rule_target;
 use crate::metadata::catalogue::Catalogue;
-use crate::relay::rule_targets::is_rule_target;
 
 /// The stored bytes of a queue, a topic, a buffer or a whole tenant, by where they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

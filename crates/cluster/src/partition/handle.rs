@@ -274,7 +274,7 @@ impl PartitionHandle {
     }
 
     /// The messages that this leader has counted since the last call.
-    pub(crate) fn take_message_counts(&self) -> BTreeMap<QueueId, MessageCounts> {
+    pub fn take_message_counts(&self) -> BTreeMap<QueueId, MessageCounts> {
         self.message_rates.take_counts()
     }
 

@@ -35,7 +35,7 @@ impl PartitionHandle {
     }
 
     /// The time of day up to which ticks are due, in ms since the epoch; `None` unless this replica leads.
-    pub(crate) fn ticks_due_until_ms(&self) -> Option<u64> {
+    pub fn ticks_due_until_ms(&self) -> Option<u64> {
         self.clock
             .passed_time_of_day_ms()
             .filter(|_| self.leadership().serving)

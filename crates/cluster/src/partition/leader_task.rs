@@ -20,7 +20,7 @@ use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use hikyaku_queue::{Command, Descriptor, Operation, Outcome, PartitionId, QueueId, RequestId};
 use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode, until_tick, when_woken};
-use tokio::sync::{Notify, mpsc, watch};
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
 use super::busy_queues::{BusyQueue, SendRates};
@@ -37,8 +37,8 @@ use super::return_path::ToLeader;
 use super::timer_rounds::TimerRounds;
 use super::unconfirmed_deliveries::ReturnPath;
 use super::waiting_calls::WaitingCalls;
+use super::wakeups::Wakeups;
 use crate::clock::{HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LogClock};
-use crate::firing::Firing;
 use crate::limits::memory_budget::MemoryShare;
 use crate::limits::refusals::Refusals;
 use crate::metadata::catalogue::Catalogue;
@@ -136,9 +136,7 @@ pub struct LeaderTask {
     message_rates: RateCounter,
     crowded: Arc<AtomicBool>,
     busy: mpsc::Sender<BusyQueue>,
-    relay: Arc<Notify>,
-    replays: Arc<Notify>,
-    firing: Arc<Firing>,
+    wakeups: Arc<Wakeups>,
     timers: TimerRounds,
     last_housekeeping: Instant,
     housekeeping_at: Instant,
@@ -176,12 +174,8 @@ pub struct LeaderTaskParts {
     pub expirations: Arc<Expirations>,
     /// Receives the queues that are too busy for the partition.
     pub busy: mpsc::Sender<BusyQueue>,
-    /// Notified when the outboxes may have items to send.
-    pub relay: Arc<Notify>,
-    /// Notified while the partition has a replay that needs steps.
-    pub replays: Arc<Notify>,
-    /// Notified of due ticks and of elections.
-    pub firing: Arc<Firing>,
+    /// Wakes the background work of the partition.
+    pub wakeups: Arc<Wakeups>,
 }
 
 impl LeaderTask {
@@ -242,9 +236,7 @@ impl LeaderTask {
             message_rates,
             crowded,
             busy: parts.busy,
-            relay: parts.relay,
-            replays: parts.replays,
-            firing: parts.firing,
+            wakeups: parts.wakeups,
             timers: TimerRounds::default(),
             last_housekeeping: Instant::now(),
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
@@ -335,7 +327,7 @@ impl LeaderTask {
             self.holders.clear();
             self.lead_by = None;
             self.serving = true;
-            self.firing.elected.notify_one();
+            self.wakeups.elected.notify_one();
             self.wake_relay_if_needed();
             tracing::info!(
                 partition = self.partition.0,
@@ -351,10 +343,10 @@ impl LeaderTask {
             .group
             .with_machine(|machine| (!machine.0.outboxes().is_empty(), machine.0.is_replaying()));
         if self.serving && has_items {
-            self.relay.notify_one();
+            self.wakeups.outboxes(self.partition).notify_one();
         }
         if self.serving && is_replaying {
-            self.replays.notify_one();
+            self.wakeups.replays.notify_one();
         }
     }
 

@@ -30,9 +30,11 @@ mod pacing;
 mod peek;
 mod pending_deliveries;
 mod return_path;
+mod rule_targets;
 mod timer_rounds;
 mod unconfirmed_deliveries;
 mod waiting_calls;
+mod wakeups;
 
 pub use batch::DELIVERED_MAX;
 pub use batch::{SENT_AT_BYTES, stamp, unstamp, without_digest};
@@ -48,3 +50,5 @@ pub use leader_task::{
 };
 pub use message_rates::MessageRates;
 pub use peek::{PeekedMessage, PeekedMessages};
+pub use rule_targets::rule_target_id;
+pub use wakeups::Wakeups;

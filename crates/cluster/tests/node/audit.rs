@@ -4,34 +4,34 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hikyaku_cluster::{
-    AUDIT_OK, AuditActor, AuditQuery, AuditRecord, AuditRule, AuditTrail, AuditUnavailable, Node,
+use hikyaku_records::{
+    AUDIT_OK, AuditActor, AuditQuery, AuditRecord, AuditRule, AuditTrail, AuditUnavailable, Records,
 };
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{NodeBuilder, Wires};
 use tokio::time::Instant;
 
 use super::journals::finalized;
-use super::start;
 use super::three_nodes::{cluster, disks};
 use super::waits::until;
+use super::{records, start};
 
-fn trail(node: &Node, tenant: &str, action: &str) -> AuditTrail {
+fn trail(log: &Records, tenant: &str, action: &str) -> AuditTrail {
     let actor = AuditActor {
         tenant: Some(tenant.to_owned()),
         ..AuditActor::default()
     };
-    AuditTrail::new(node, AuditRecord::new(actor, action))
+    AuditTrail::new(log, AuditRecord::new(actor, action))
 }
 
-async fn run(node: &Node, tenant: &str, action: &str, outcome: &str) {
-    let mut trail = trail(node, tenant, action);
-    trail.begin(node, AuditRule::Buffered).await.expect("begun");
-    trail.finish(node, outcome).await;
+async fn run(log: &Records, tenant: &str, action: &str, outcome: &str) {
+    let mut trail = trail(log, tenant, action);
+    trail.begin(log, AuditRule::Buffered).await.expect("begun");
+    trail.finish(log, outcome).await;
 }
 
 /// The actions and outcomes of a tenant, read in pages of `limit`.
-async fn list(node: &Node, tenant: &str, limit: usize) -> Vec<String> {
+async fn list(log: &Records, tenant: &str, limit: usize) -> Vec<String> {
     let mut query = AuditQuery {
         range_ms: 0..u64::MAX,
         cursor: None,
@@ -39,7 +39,7 @@ async fn list(node: &Node, tenant: &str, limit: usize) -> Vec<String> {
     };
     let mut listed = Vec::new();
     loop {
-        let page = node.read_audit_log(&query, |it| it.tenant.as_deref() == Some(tenant));
+        let page = log.read_audit_log(&query, |it| it.tenant.as_deref() == Some(tenant));
         let page = page.await.expect("read");
         let show = |it: AuditRecord| format!("{} {}", it.action, it.outcome.unwrap_or_default());
         listed.extend(page.records.into_iter().map(show));
@@ -54,17 +54,18 @@ async fn list(node: &Node, tenant: &str, limit: usize) -> Vec<String> {
 async fn concurrent_requests_are_listed_once_each_with_their_outcomes() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     finalized(&node).await;
-    let mut interrupted = trail(&node, "a", "first");
-    let begun = interrupted.begin(&node, AuditRule::Stored).await;
+    let log = records(&node);
+    let mut interrupted = trail(&log, "a", "first");
+    let begun = interrupted.begin(&log, AuditRule::Stored).await;
     begun.expect("stored");
-    interrupted.abandon(&node);
+    interrupted.abandon(&log);
     let actions: Vec<String> = (0..20).map(|number| number.to_string()).collect();
-    join_all(actions.iter().map(|it| run(&node, "a", it, AUDIT_OK))).await;
-    run(&node, "b", "other", AUDIT_OK).await;
+    join_all(actions.iter().map(|it| run(&log, "a", it, AUDIT_OK))).await;
+    run(&log, "b", "other", AUDIT_OK).await;
     let finished = actions.iter().map(|it| format!("{it} Ok"));
     let expected: Vec<String> = ["first ".to_owned()].into_iter().chain(finished).collect();
     for limit in [1, 7, 100] {
-        assert_eq!(list(&node, "a", limit).await, expected);
+        assert_eq!(list(&log, "a", limit).await, expected);
     }
     node.stop().await;
 }
@@ -73,18 +74,19 @@ async fn concurrent_requests_are_listed_once_each_with_their_outcomes() {
 async fn a_flood_of_rejections_hides_no_change_and_no_other_tenant() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     finalized(&node).await;
+    let log = records(&node);
     for _ in 0..400 {
-        trail(&node, "a", "denied").finish_now(&node, "AccessDenied");
-        run(&node, "a", "rejected", "OverLimit").await;
+        trail(&log, "a", "denied").finish_now(&log, "AccessDenied");
+        run(&log, "a", "rejected", "OverLimit").await;
     }
-    run(&node, "a", "change", AUDIT_OK).await;
-    run(&node, "b", "rejected", "OverLimit").await;
-    let listed = list(&node, "a", 1_000).await;
-    let dropped = node.audit_stats().dropped_rate_limit as usize;
+    run(&log, "a", "change", AUDIT_OK).await;
+    run(&log, "b", "rejected", "OverLimit").await;
+    let listed = list(&log, "a", 1_000).await;
+    let dropped = log.audit_stats().dropped_rate_limit as usize;
     assert!((100..=200).contains(&dropped), "{dropped}");
     assert_eq!(listed.len() + dropped, 801);
     assert_eq!(listed.last().expect("not empty"), "change Ok");
-    assert_eq!(list(&node, "b", 1_000).await, ["rejected OverLimit"]);
+    assert_eq!(list(&log, "b", 1_000).await, ["rejected OverLimit"]);
     node.stop().await;
 }
 
@@ -94,24 +96,25 @@ async fn without_a_quorum_only_requests_that_grant_access_are_rejected() {
     let nodes = cluster(&wires, &disks).await;
     let node = &nodes[0];
     finalized(node).await;
-    run(node, "a", "before", AUDIT_OK).await;
+    let log = &records(node);
+    run(log, "a", "before", AUDIT_OK).await;
     nodes[1].stop().await;
     nodes[2].stop().await;
 
-    let mut grant = trail(node, "a", "grant");
-    let begun = grant.begin(node, AuditRule::Stored).await;
+    let mut grant = trail(log, "a", "grant");
+    let begun = grant.begin(log, AuditRule::Stored).await;
     assert_eq!(begun, Err(AuditUnavailable));
-    grant.finish(node, "Unavailable").await;
+    grant.finish(log, "Unavailable").await;
     let began = Instant::now();
-    run(node, "a", "during", AUDIT_OK).await;
+    run(log, "a", "during", AUDIT_OK).await;
     assert_eq!(began.elapsed(), Duration::ZERO);
-    let stats = node.audit_stats();
+    let stats = log.audit_stats();
     assert_eq!((stats.pending, stats.delayed), (2, 1));
 
     let second = NodeBuilder::member(&wires, 2, &disks[1]).start().await;
-    until("all is stored", || node.audit_stats().pending == 0).await;
+    until("all is stored", || log.audit_stats().pending == 0).await;
     let expected = ["before Ok", "grant Unavailable", "during Ok"];
-    assert_eq!(list(&second, "a", 100).await, expected);
+    assert_eq!(list(&records(&second), "a", 100).await, expected);
     second.stop().await;
     node.stop().await;
 }

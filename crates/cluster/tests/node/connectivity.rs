@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_cluster::ConditionKind::{InboundUnreachable, PeerUnreachable};
-use hikyaku_cluster::{AuditRecord, ConditionKind, Node};
+use hikyaku_cluster::{ConditionKind, Node};
 use hikyaku_metadata::GroupKey;
+use hikyaku_records::AuditRecord;
 use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::{sleep, timeout};
 
@@ -198,7 +199,8 @@ async fn audit_records_keep_their_labels_without_a_metadata_quorum() {
     assert!(processes[0].read_barrier().await.is_err());
     let mut records = [AuditRecord::default()];
     records[0].set_detail("labels.team", "billing");
-    let omitted = processes[0].omit_erased_labels(&mut records);
+    let log = super::records(&processes[0]);
+    let omitted = log.omit_erased_labels(&mut records);
     timeout(Duration::from_secs(3), omitted)
         .await
         .expect("no quorum is needed");

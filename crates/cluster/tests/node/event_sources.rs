@@ -9,6 +9,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{PutTimer, TimerCondition};
 use hikyaku_test_node::Wires;
+use hikyaku_test_node::delivery_of;
 use tokio::time::sleep;
 
 use super::routers::router;
@@ -79,7 +80,9 @@ async fn the_limit_on_schedules_covers_all_groups_and_partitions() {
             last_tick_ms: None,
         };
         assert_eq!(
-            router.put_timer(&group, put, "definition".into()).await,
+            delivery_of(&router)
+                .put_timer(&group, put, "definition".into())
+                .await,
             Ok(Ok(()))
         );
     }

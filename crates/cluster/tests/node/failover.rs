@@ -3,10 +3,12 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{AuditActor, AuditQuery, AuditRecord, AuditRule, AuditTrail, Node};
+use super::records;
+use hikyaku_cluster::Node;
 use hikyaku_metadata::TenantId;
 use hikyaku_proto::node::BackupSnapshotRequest;
 use hikyaku_raft::RaftConfig;
+use hikyaku_records::{AuditActor, AuditQuery, AuditRecord, AuditRule, AuditTrail};
 use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::{sleep, timeout};
 
@@ -49,7 +51,7 @@ pub fn metadata_leader(processes: &[Arc<Node>]) -> u64 {
 
 /// For each node in turn, starts a cluster with one message in `orders`, isolates the node, and runs `read` at once on the
 /// router and on a surviving node.
-async fn completes_with_the_failover(read: impl AsyncFn(&Node)) {
+async fn completes_with_the_failover(read: impl AsyncFn(&Arc<Node>)) {
     for lost in 1..=3 {
         let wires = Wires::default();
         let processes = start_processes(&wires, RaftConfig::default()).await;
@@ -57,10 +59,11 @@ async fn completes_with_the_failover(read: impl AsyncFn(&Node)) {
         sleep(Duration::from_secs(3)).await;
         let orders = queue(router, "orders", false).await;
         send(router, &orders, vec![message(7)]).await;
-        let mut trail = AuditTrail::new(router, AuditRecord::new(AuditActor::default(), "Test"));
-        let begun = trail.begin(router, AuditRule::Buffered).await;
+        let log = &records(router);
+        let mut trail = AuditTrail::new(log, AuditRecord::new(AuditActor::default(), "Test"));
+        let begun = trail.begin(log, AuditRule::Buffered).await;
         begun.expect("begun");
-        trail.finish(router, "ok").await;
+        trail.finish(log, "ok").await;
         sleep(Duration::from_secs(3)).await;
 
         isolate(&wires, lost);
@@ -103,7 +106,8 @@ async fn the_audit_log_is_read_from_the_new_leader() {
             cursor: None,
             limit: 10,
         };
-        let page = process.read_audit_log(&query, |record| record.action == "Test");
+        let log = records(process);
+        let page = log.read_audit_log(&query, |record| record.action == "Test");
         assert_eq!(page.await.expect("read").records.len(), 1);
     })
     .await;

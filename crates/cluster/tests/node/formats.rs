@@ -4,13 +4,16 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{ControlError, JournalError, Node, UsageQuery};
+use super::records;
+use hikyaku_cluster::{ControlError, Node};
 use hikyaku_metadata::{self as metadata, Envelope, JoinNode, JoinNodeError, Reply};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{
     Command, ExtensionTag, Feature, FormatLevel, Operation, QueueId, QueueOptions, RequestId,
 };
 use hikyaku_raft::{Identity, Peers};
+use hikyaku_records::{JournalError, UsageQuery};
+use hikyaku_test_node::delivery_of;
 use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::sleep;
 
@@ -94,7 +97,8 @@ async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     let mut attributes = metadata::Attributes::default();
     attributes.tagged.set(tag, Some(vec![1]));
     let queue = QueueId(99);
-    let update = late.update_topic(metadata::UpdateTopic {
+    let delivery = delivery_of(&late);
+    let update = delivery.update_topic(metadata::UpdateTopic {
         topic: queue,
         revision: None,
         attributes: attributes.clone(),
@@ -131,13 +135,13 @@ async fn usage_blames_the_level_only_if_the_node_can_confirm_it() {
         limit: 1,
     };
     let first = start(1).await;
-    let without_quorum = first.usage(query.clone()).await;
+    let without_quorum = records(&first).usage(query.clone()).await;
     assert_eq!(without_quorum, Err(JournalError::Unavailable.into()));
 
     let _second = start(2).await;
     sleep(SETTLE).await;
     assert_eq!(
-        first.usage(query).await,
+        records(&first).usage(query).await,
         Err(JournalError::NotFinalized.into())
     );
 }

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::records;
 use bytes::Bytes;
-use hikyaku_cluster::{Clock, JournalEntry, JournalError, JournalId, JournalPosition, Node};
+use hikyaku_cluster::{Clock, Node};
 use hikyaku_metadata::TenantId;
+use hikyaku_records::{JournalEntry, JournalError, JournalId, JournalPosition};
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{NodeBuilder, Wires};
 use tokio::time::Instant;
@@ -32,17 +34,22 @@ impl Clock for PausedClock {
     }
 }
 
-async fn append(node: &Node, numbers: &[u8]) {
+async fn append(node: &Arc<Node>, numbers: &[u8]) {
     let bodies = numbers.iter().map(|it| Bytes::from(vec![*it]));
-    let appended = node.journal_append(JOURNAL, bodies.collect()).await;
+    let appended = records(node)
+        .journal_append(JOURNAL, bodies.collect())
+        .await;
     appended.expect("appended");
 }
 
 /// Everything after a position, read in pages of two.
-async fn read(node: &Node, mut after: JournalPosition) -> Vec<JournalEntry> {
+async fn read(node: &Arc<Node>, mut after: JournalPosition) -> Vec<JournalEntry> {
     let mut all = Vec::new();
     loop {
-        let page = node.journal_read(JOURNAL, after, 2).await.expect("read");
+        let page = records(node)
+            .journal_read(JOURNAL, after, 2)
+            .await
+            .expect("read");
         let Some(last) = page.last() else {
             return all;
         };
@@ -83,8 +90,10 @@ async fn every_node_reads_every_acknowledged_append_in_order() {
     }
     nodes[1].stop().await;
     nodes[2].stop().await;
-    let stale = nodes[0].journal_read(JOURNAL, JournalPosition::default(), 1);
-    assert_eq!(stale.await, Err(JournalError::Unavailable));
+    let stale = records(&nodes[0])
+        .journal_read(JOURNAL, JournalPosition::default(), 1)
+        .await;
+    assert_eq!(stale, Err(JournalError::Unavailable));
     nodes[0].stop().await;
 }
 
@@ -101,9 +110,15 @@ async fn a_seek_finds_the_first_entry_of_a_time_until_it_expires() {
     let all = read(&node, JournalPosition::default()).await;
     assert!(all.is_sorted_by_key(|it| it.at_ms));
     for at_ms in all.iter().flat_map(|it| [0, it.at_ms, it.at_ms + 1]) {
-        let position = node.journal_seek(JOURNAL, at_ms).await.expect("found");
+        let position = records(&node)
+            .journal_seek(JOURNAL, at_ms)
+            .await
+            .expect("found");
         let expected = all.iter().find(|it| it.at_ms >= at_ms);
-        let next = node.journal_read(JOURNAL, position, 1).await.expect("read");
+        let next = records(&node)
+            .journal_read(JOURNAL, position, 1)
+            .await
+            .expect("read");
         assert_eq!(next.first(), expected);
     }
     tokio::time::sleep(JOURNAL.retention * 2).await;

@@ -5,13 +5,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::join_all;
-use hikyaku_cluster::{CallError, Node, PublishError, is_ciphertext};
+use hikyaku_cluster::{CallError, Node, is_ciphertext};
+use hikyaku_delivery::PublishError;
 use hikyaku_metadata::{QueueRecord, SourceKind, TenantId};
 use hikyaku_queue::{
     AfterTick, Emission, Emit, EmitError, PutTimer, Tick, TickGuard, Timer, TimerCondition,
     TimerError,
 };
 use hikyaku_storage::SimDisk;
+use hikyaku_test_node::delivery_of;
 use tokio::time::{sleep, timeout};
 
 use super::encryption;
@@ -27,7 +29,7 @@ async fn group(node: &Node) -> Arc<QueueRecord> {
 
 /// Its definition is its key.
 async fn create(
-    node: &Node,
+    node: &Arc<Node>,
     group: &QueueRecord,
     key: &str,
     at_ms: u64,
@@ -40,11 +42,13 @@ async fn create(
         next: Some(Tick::at(at_ms)),
         last_tick_ms: None,
     };
-    node.put_timer(group, put, key.to_owned().into()).await
+    delivery_of(&node)
+        .put_timer(group, put, key.to_owned().into())
+        .await
 }
 
 async fn fire(
-    node: &Node,
+    node: &Arc<Node>,
     group: &QueueRecord,
     timer: &Timer,
 ) -> Result<Vec<Result<(), EmitError>>, PublishError> {
@@ -64,13 +68,14 @@ async fn fire(
         backlog_max: 1,
         is_current: false,
     };
-    node.emit(
-        group,
-        group.timer_partition(&timer.key),
-        (emit, vec![Bytes::from("tick")]),
-        false,
-    )
-    .await
+    delivery_of(&node)
+        .emit(
+            group,
+            group.timer_partition(&timer.key),
+            (emit, vec![Bytes::from("tick")]),
+            false,
+        )
+        .await
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -89,7 +94,7 @@ async fn every_node_reads_and_lists_what_another_has_written() {
         let mut listed = Vec::new();
         for has_more in [true, true, false] {
             let after = listed.len().checked_sub(1).map(|last| keys[last].as_str());
-            let list = node
+            let list = delivery_of(&node)
                 .list_timers(&group, "key-", after, None, 7)
                 .await
                 .expect("listed");
@@ -99,13 +104,13 @@ async fn every_node_reads_and_lists_what_another_has_written() {
         assert_eq!(listed, keys);
     }
     assert_eq!(
-        nodes[1]
+        delivery_of(&nodes[1])
             .delete_timer(&group, "other", TimerCondition::Any)
             .await,
         Ok(Ok(()))
     );
     assert!(
-        nodes[2]
+        delivery_of(&nodes[2])
             .timer(&group, "other")
             .await
             .expect("read")
@@ -119,13 +124,13 @@ async fn only_a_due_tick_wakes_its_leader_and_counts_as_late() {
     let group = group(&nodes[0]).await;
     for (key, at_ms, leaders) in [("waiting", FUTURE_MS, 0), ("due", PAST_MS, 1)] {
         assert_eq!(create(&nodes[0], &group, key, at_ms).await, Ok(Ok(())));
-        let waits = nodes
-            .iter()
-            .map(|node| timeout(Duration::from_secs(5), node.wait_for_ticks()));
+        let waits = nodes.iter().map(async |node| {
+            timeout(Duration::from_secs(5), delivery_of(node).wait_for_ticks()).await
+        });
         assert_eq!(join_all(waits).await.iter().flatten().count(), leaders);
         let late = nodes
             .iter()
-            .filter(|node| node.tick_statistics().lateness_ms > 0);
+            .filter(|node| delivery_of(&node).tick_statistics().lateness_ms > 0);
         assert_eq!(late.count(), leaders);
     }
 }
@@ -147,7 +152,7 @@ async fn timers_that_fill_the_memory_budget_still_fire_once() {
         create(node, &group, "first", PAST_MS).await,
         Err(CallError::MemoryFull)
     );
-    let timer = node
+    let timer = delivery_of(&node)
         .timer(&group, "first")
         .await
         .expect("read")
@@ -165,7 +170,7 @@ async fn definitions_and_ticks_are_encrypted() {
     let node = encryption::start(&Arc::new(SimDisk::new(1)), &Arc::default()).await;
     let group = group(&node).await;
     assert_eq!(create(&node, &group, "secret", PAST_MS).await, Ok(Ok(())));
-    let stored = node
+    let stored = delivery_of(&node)
         .timer(&group, "secret")
         .await
         .expect("read")

@@ -57,11 +57,16 @@ use hikyaku_metadata::{
     TenantId,
 };
 use hikyaku_queue::{Command, MessageId, Operation, Reply, RequestId, Sent};
+use hikyaku_records::Records;
 use hikyaku_storage::{CrashKind, SimDisk};
 use hikyaku_test_node::NodeBuilder;
 
 async fn start(disk: &Arc<SimDisk>) -> Arc<Node> {
     start_ready(NodeBuilder::standalone(disk)).await
+}
+
+fn records(node: &Arc<Node>) -> Arc<Records> {
+    Records::start(Arc::clone(node))
 }
 
 /// Starts a node, and waits until it is ready.

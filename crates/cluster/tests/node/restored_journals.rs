@@ -4,12 +4,14 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use super::records;
 use bytes::Bytes;
-use hikyaku_cluster::{
-    AuditCursor, AuditQuery, AuditReadError, JournalError, JournalId, JournalPosition,
-    JournalSource, Node, PositionMap, RestoredEntry,
-};
+use hikyaku_cluster::Node;
 use hikyaku_queue::Name;
+use hikyaku_records::{
+    AuditCursor, AuditQuery, AuditReadError, JournalError, JournalId, JournalPosition,
+    JournalSource, PositionMap, RestoredEntry,
+};
 use hikyaku_storage::SimDisk;
 
 use super::journals::finalized;
@@ -61,14 +63,16 @@ fn second_generation(entries: &[RestoredEntry]) -> Vec<RestoredEntry> {
     (0..).zip(entries).map(stored).collect()
 }
 
-async fn restore(node: &Node, cluster: u128, journal: &str, entries: &[RestoredEntry]) {
+async fn restore(node: &Arc<Node>, cluster: u128, journal: &str, entries: &[RestoredEntry]) {
     let journal = journal.to_owned();
-    let restored = node.restore_journal(JournalSource { cluster, journal }, entries.to_vec());
-    restored.await.expect("restored");
+    let restored = records(node)
+        .restore_journal(JournalSource { cluster, journal }, entries.to_vec())
+        .await;
+    restored.expect("restored");
 }
 
 /// The ids in all pages. Like the admin API without `from`, it gives the start only with the first page.
-async fn ids(node: &Node, range_ms: Range<u64>, limit: usize) -> Vec<u64> {
+async fn ids(node: &Arc<Node>, range_ms: Range<u64>, limit: usize) -> Vec<u64> {
     let mut query = AuditQuery {
         range_ms,
         cursor: None,
@@ -76,7 +80,10 @@ async fn ids(node: &Node, range_ms: Range<u64>, limit: usize) -> Vec<u64> {
     };
     let mut ids = Vec::new();
     loop {
-        let page = node.read_audit_log(&query, |_| true).await.expect("read");
+        let page = records(node)
+            .read_audit_log(&query, |_| true)
+            .await
+            .expect("read");
         assert!(page.records.len() <= limit);
         let records = page.records.iter();
         ids.extend(records.map(|it| it.id.parse::<u64>().expect("a number")));
@@ -102,7 +109,8 @@ async fn repeated_batches_are_read_once_by_their_original_positions() {
         }
     }
 
-    let journal = node.restored_journal(AUDIT, 7).expect("restored");
+    let log = records(&node);
+    let journal = log.restored_journal(AUDIT, 7).expect("restored");
     let shared = PositionMap::default();
     for index in (0..125).map(|it| it * 38 % 125) {
         for known in [&PositionMap::default(), &shared] {
@@ -125,7 +133,9 @@ async fn the_audit_log_lists_restored_clusters_oldest_first_and_then_its_own() {
     let node = node().await;
     let now_ms = node.clock().wall_ms();
     let days_ago = |days: u64| now_ms - days * DAY_MS;
-    let appended = node.journal_append(AUDIT, vec![body(9, now_ms)]).await;
+    let appended = records(&node)
+        .journal_append(AUDIT, vec![body(9, now_ms)])
+        .await;
     appended.expect("appended");
     let later = [(6, 8), (7, 3), (8, 2)].map(|(id, days)| entry(id, days_ago(days)));
     restore(&node, 1, "audit", &later).await;
@@ -146,7 +156,7 @@ async fn the_audit_log_lists_restored_clusters_oldest_first_and_then_its_own() {
         cursor: "00000000000000-0-3-0".parse::<AuditCursor>().ok(),
         limit: 1,
     };
-    let foreign = node.read_audit_log(&query, |_| true).await;
+    let foreign = records(&node).read_audit_log(&query, |_| true).await;
     assert_eq!(foreign, Err(AuditReadError::ForeignCursor));
     node.stop().await;
 }
@@ -177,7 +187,9 @@ async fn entries_that_return_through_another_cluster_are_not_doubled() {
     };
     let mut corrupted = entry(5, now_ms);
     corrupted.body.clear();
-    let restored = node.restore_journal(source, vec![corrupted]).await;
+    let restored = records(&node)
+        .restore_journal(source, vec![corrupted])
+        .await;
     assert_eq!(restored, Err(JournalError::Undecodable));
     node.stop().await;
 }

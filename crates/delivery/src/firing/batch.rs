@@ -2,16 +2,17 @@
 
 use std::time::Duration;
 
+use crate::{DuePage, EMIT_BODIES_MAX};
 use bytes::Bytes;
-use hikyaku_cluster::{CallError, DuePage, EMIT_BODIES_MAX, Node};
+use hikyaku_cluster::{CallError, Node};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{AfterTick, Emission, TickGuard};
 use tokio::time::timeout;
 
 use super::tick::{DueTick, TickError};
+use crate::Delivery;
 use crate::costs::BYTES_PER_COPY;
 use crate::routing::{Routed, Routing};
-use crate::topics::Topics;
 
 /// How many ticks are resolved before other tasks get the thread.
 const TICKS_PER_YIELD: usize = 16;
@@ -64,13 +65,13 @@ impl Batch {
     /// Takes ticks while the command and their tenant have room. One that cannot fire is postponed, so that it blocks no other.
     pub async fn of(
         node: &Node,
-        topics: &Topics,
+        delivery: &Delivery,
         source: &QueueRecord,
         page: &DuePage,
     ) -> Result<Self, Stall> {
         let mut resolver = Resolver {
             node,
-            routing: Routing::new(node, topics, source),
+            routing: Routing::new(node, delivery, source),
             is_current: None,
         };
         let mut batch = Self::default();
@@ -101,7 +102,7 @@ impl Batch {
             if !batch.has_room_for(&routed, page.command_bytes) {
                 break;
             }
-            if !node.admit_tick(source, routed.stored_bytes()).await {
+            if !delivery.admit_tick(source, routed.stored_bytes()).await {
                 return batch.unless_empty(Stall::Quota);
             }
             batch.push(routed);

@@ -4,6 +4,7 @@
 //! repeated or interrupted, and a former leader does no harm. No task runs while no tick is due.
 
 mod batch;
+pub(crate) mod counters;
 mod pacer;
 mod rule_timers;
 mod runner;
@@ -12,11 +13,12 @@ mod tick;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hikyaku_cluster::{DueSource, Node};
+use crate::DueSource;
+use hikyaku_cluster::Node;
 use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::topics::Topics;
+use crate::Delivery;
 use pacer::Pacer;
 pub use runner::FIRING_STATUS;
 use runner::Runner;
@@ -27,18 +29,21 @@ const PARTITION_BATCHES: usize = 16;
 const TENANT_BATCHES: usize = 2;
 
 /// Runs until it is dropped.
-pub(crate) async fn run(node: Arc<Node>, topics: Arc<Topics>) {
-    tokio::join!(rule_timers::maintain(&node), supervise(&node, &topics));
+pub(crate) async fn run(node: Arc<Node>, delivery: Arc<Delivery>) {
+    tokio::join!(
+        rule_timers::maintain(&delivery),
+        supervise(&node, &delivery)
+    );
 }
 
 /// Runs a task for each source and partition with due ticks.
-async fn supervise(node: &Arc<Node>, topics: &Arc<Topics>) {
+async fn supervise(node: &Arc<Node>, delivery: &Arc<Delivery>) {
     let mut tasks = JoinSet::new();
     let mut running = BTreeMap::<_, AbortHandle>::new();
     let mut slots = BTreeMap::<_, Arc<Semaphore>>::new();
     let mut pacers = BTreeMap::<_, Arc<Pacer>>::new();
     loop {
-        let due = node.wait_for_ticks().await;
+        let due = delivery.wait_for_ticks().await;
         while tasks.try_join_next().is_some() {}
         running.retain(|_, task| !task.is_finished());
         slots.retain(|_, slots| Arc::strong_count(slots) > 1);
@@ -56,7 +61,7 @@ async fn supervise(node: &Arc<Node>, topics: &Arc<Topics>) {
                 .or_insert_with(|| {
                     let runner = Runner {
                         node: Arc::clone(node),
-                        topics: Arc::clone(topics),
+                        delivery: Arc::clone(delivery),
                         partition,
                         source: source.descriptor.id,
                         pacer: Arc::clone(pacers.entry(source.tenant).or_default()),

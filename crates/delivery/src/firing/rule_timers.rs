@@ -7,10 +7,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::Delivery;
+use crate::StoredTimer;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
-use hikyaku_cluster::{Node, StoredTimer};
+
 use hikyaku_metadata::{QueueRecord, RuleRecord, RuleSchedule, SourceKind};
 use hikyaku_queue::{PutTimer, QueueId, Tick, TimerCondition};
 use hikyaku_scheduler::expression::{Expression, Zone};
@@ -24,21 +26,23 @@ const BUSES_AT_ONCE: usize = 32;
 const BUS_LIMIT: Duration = Duration::from_secs(3);
 
 /// Reconciles the buses that this node leads after each election and each change of the catalogue.
-pub(super) async fn maintain(node: &Node) {
-    let mut synced = node.catalogue().watch_synced();
+pub(super) async fn maintain(delivery: &Delivery) {
+    let mut synced = delivery.node.catalogue().watch_synced();
     // The Raft term and the descriptor version at which each bus was reconciled.
     let mut reconciled = BTreeMap::<QueueId, (u64, u64)>::new();
     loop {
         synced.borrow_and_update();
         let before = std::mem::take(&mut reconciled);
         let mut pending = Vec::new();
-        for (bus, term) in led_buses(node) {
+        for (bus, term) in led_buses(delivery) {
             let (id, state) = (bus.descriptor.id, (term, bus.descriptor.version));
-            if before.get(&id) == Some(&state) || !uses_timers(node, &bus) {
+            if before.get(&id) == Some(&state) || !uses_timers(delivery, &bus) {
                 reconciled.insert(id, state);
             } else {
                 pending.push(async move {
-                    Box::pin(reconcile(node, &bus)).await.then_some((id, state))
+                    Box::pin(reconcile(delivery, &bus))
+                        .await
+                        .then_some((id, state))
                 });
             }
         }
@@ -52,7 +56,7 @@ pub(super) async fn maintain(node: &Node) {
         if is_complete {
             tokio::select! {
                 biased;
-                () = node.wait_for_election() => {}
+                () = delivery.wait_for_election() => {}
                 // The sender belongs to the catalogue, so it is never gone.
                 _ = synced.changed() => {}
             }
@@ -61,8 +65,8 @@ pub(super) async fn maintain(node: &Node) {
 }
 
 /// Brings the timers of a bus in line with its current rules. Returns whether that succeeded.
-pub(super) async fn reconcile(node: &Node, bus: &QueueRecord) -> bool {
-    timeout(BUS_LIMIT, update_timers(node, bus)).await == Ok(Some(()))
+pub(super) async fn reconcile(delivery: &Delivery, bus: &QueueRecord) -> bool {
+    timeout(BUS_LIMIT, update_timers(delivery, bus)).await == Ok(Some(()))
 }
 
 /// The schedule of a rule that needs a timer.
@@ -90,28 +94,36 @@ fn first_tick(schedule: &RuleSchedule, last_tick_ms: u64) -> Option<Tick> {
 }
 
 /// The buses whose home partition this node leads, with its term.
-fn led_buses(node: &Node) -> Vec<(Arc<QueueRecord>, u64)> {
-    let buses = node.catalogue().all_sources(SourceKind::Bus).into_iter();
+fn led_buses(delivery: &Delivery) -> Vec<(Arc<QueueRecord>, u64)> {
+    let buses = delivery
+        .node
+        .catalogue()
+        .all_sources(SourceKind::Bus)
+        .into_iter();
     let led = buses.filter_map(|bus| {
-        let leadership = node
+        let leadership = delivery
+            .node
             .router()
             .partition(bus.descriptor.spread[0])?
             .leadership();
-        (leadership.serving && node.fires_ticks_of(&bus)).then_some((bus, leadership.term))
+        (leadership.serving && delivery.fires_ticks_of(&bus)).then_some((bus, leadership.term))
     });
     led.collect()
 }
 
-fn uses_timers(node: &Node, bus: &QueueRecord) -> bool {
-    let rules = node.catalogue().bus_with_rules(bus.descriptor.id);
-    node.has_rule_timers(bus)
+fn uses_timers(delivery: &Delivery, bus: &QueueRecord) -> bool {
+    let rules = delivery.node.catalogue().bus_with_rules(bus.descriptor.id);
+    delivery.has_rule_timers(bus)
         || rules.is_some_and(|(_, rules)| rules.iter().any(|rule| active_schedule(rule).is_some()))
 }
 
-async fn update_timers(node: &Node, bus: &QueueRecord) -> Option<()> {
-    let timers = node.rule_timers(bus).await.ok()?;
-    node.read_barrier().await.ok()?;
-    let (bus, rules) = node.catalogue().bus_with_rules(bus.descriptor.id)?;
+async fn update_timers(delivery: &Delivery, bus: &QueueRecord) -> Option<()> {
+    let timers = delivery.rule_timers(bus).await.ok()?;
+    delivery.node.read_barrier().await.ok()?;
+    let (bus, rules) = delivery
+        .node
+        .catalogue()
+        .bus_with_rules(bus.descriptor.id)?;
     let mut pairs = BTreeMap::<&str, (Option<&StoredTimer>, Option<&RuleSchedule>)>::new();
     for stored in &timers {
         pairs.entry(&stored.timer.key).or_default().0 = Some(stored);
@@ -122,14 +134,14 @@ async fn update_timers(node: &Node, bus: &QueueRecord) -> Option<()> {
     let mut updates = Vec::new();
     for (name, (stored, schedule)) in pairs {
         if stored.map(|stored| &stored.definition) != schedule.map(definition).as_ref() {
-            updates.push(update_timer(node, &bus, name, stored, schedule));
+            updates.push(update_timer(delivery, &bus, name, stored, schedule));
         }
     }
     join_all(updates).await.into_iter().collect()
 }
 
 async fn update_timer(
-    node: &Node,
+    delivery: &Delivery,
     bus: &QueueRecord,
     name: &str,
     stored: Option<&StoredTimer>,
@@ -140,7 +152,7 @@ async fn update_timer(
         TimerCondition::Version(timer.version)
     });
     let Some(schedule) = schedule else {
-        return node.delete_timer(bus, name, condition).await.ok()?.ok();
+        return delivery.delete_timer(bus, name, condition).await.ok()?.ok();
     };
     let put = PutTimer {
         key: name.to_owned(),
@@ -153,7 +165,8 @@ async fn update_timer(
         ),
         last_tick_ms: None,
     };
-    node.put_timer(bus, put, definition(schedule))
+    delivery
+        .put_timer(bus, put, definition(schedule))
         .await
         .ok()?
         .ok()

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{EMIT_BODIES_MAX, Node, PublishError};
+use crate::{EMIT_BODIES_MAX, PublishError};
+use hikyaku_cluster::Node;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{Emit, EmitError, PartitionId, QueueId, Report, SubscriptionId};
 use tokio::sync::Semaphore;
@@ -12,7 +13,7 @@ use tokio::time::{Instant, sleep};
 use super::batch::{Batch, Stall};
 use super::pacer::{PACED_BATCH_MAX, Pacer};
 use super::rule_timers;
-use crate::topics::Topics;
+use crate::Delivery;
 
 /// The id under which the statistics of a bus or schedule group have the last reason why its ticks waited.
 pub const FIRING_STATUS: SubscriptionId = SubscriptionId([0; 16]);
@@ -29,7 +30,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(30);
 /// See the module.
 pub(super) struct Runner {
     pub node: Arc<Node>,
-    pub topics: Arc<Topics>,
+    pub delivery: Arc<Delivery>,
     pub partition: PartitionId,
     pub source: QueueId,
     pub pacer: Arc<Pacer>,
@@ -48,11 +49,11 @@ struct Progress {
 impl Runner {
     /// Runs until no tick is due, the source is held, or another node leads the partition.
     pub async fn run(self) {
-        let node = &*self.node;
+        let (node, delivery) = (&*self.node, &*self.delivery);
         let [mut progress_at, mut report_at] = [Instant::now(); 2];
         let mut batch_max = EMIT_BODIES_MAX;
         while let Some(source) = self.current_source() {
-            let mut count = node.count_due(&source, self.partition, batch_max);
+            let mut count = delivery.count_due(&source, self.partition, batch_max);
             if count == 0 {
                 return;
             }
@@ -72,7 +73,7 @@ impl Runner {
                 }
                 Err(stall) => {
                     if matches!(stall, Stall::RuleChanged) {
-                        rule_timers::reconcile(node, &source).await;
+                        rule_timers::reconcile(delivery, &source).await;
                     }
                     // A stall may last for days, so its attempts become small and rare.
                     batch_max = 1;
@@ -94,7 +95,7 @@ impl Runner {
     /// `None` if it is deleted or held.
     fn current_source(&self) -> Option<Arc<QueueRecord>> {
         let source = self.node.catalogue().get(self.source);
-        source.filter(|source| self.node.fires_ticks_of(source))
+        source.filter(|source| self.delivery.fires_ticks_of(source))
     }
 
     async fn fire_in_turn(&self, source: &QueueRecord, count: usize) -> Result<Progress, Stall> {
@@ -109,16 +110,19 @@ impl Runner {
     async fn fire(&self, count: usize) -> Result<Progress, Stall> {
         // It may have changed during the wait for the turn.
         let source = self.current_source().ok_or(Stall::Outdated)?;
-        let page = self.node.read_due(&source, self.partition, count).await?;
-        let batch = Batch::of(&self.node, &self.topics, &source, &page).await?;
+        let page = self
+            .delivery
+            .read_due(&source, self.partition, count)
+            .await?;
+        let batch = Batch::of(&self.node, &self.delivery, &source, &page).await?;
         let emit = Emit {
             events: batch.events,
-            backlog_max: self.topics.config.backlog_messages,
+            backlog_max: self.delivery.config.backlog_messages,
             // The partition rejects the ticks of a rule that was disabled since.
             is_current: false,
         };
         let results = match self
-            .node
+            .delivery
             .emit(&source, self.partition, (emit, batch.bodies), false)
             .await
         {
@@ -151,8 +155,11 @@ impl Runner {
             error: Some(format!("delayed: {reason}")),
             ..Report::new(FIRING_STATUS)
         };
-        tokio::time::timeout(RETRY_PAUSE_MAX, self.node.report_deliveries(source, report))
-            .await
-            .ok();
+        tokio::time::timeout(
+            RETRY_PAUSE_MAX,
+            self.delivery.report_deliveries(source, report),
+        )
+        .await
+        .ok();
     }
 }

@@ -1,6 +1,7 @@
 //! Interprets a due timer: what it sends, and when it fires next.
 
-use hikyaku_cluster::{Node, StoredTimer};
+use crate::StoredTimer;
+use hikyaku_cluster::Node;
 use hikyaku_metadata::{QueueRecord, QueueRole};
 use hikyaku_queue::{AfterTick, Tick};
 use hikyaku_scheduler::expression::resume_after;

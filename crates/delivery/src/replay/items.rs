@@ -1,12 +1,13 @@
 //! Decides which messages of a history are copied, and where to.
 
-use hikyaku_cluster::{HistoryPage, Node};
+use crate::HistoryPage;
+use hikyaku_cluster::Node;
 use hikyaku_queue::{Destination, QueueId, ReplayItem, ReplayOrder, ReplayStep, Target};
 use hikyaku_sns::publication::Publication;
 use hikyaku_sqs::message::stored::StoredMessage;
 
 use super::parties::Parties;
-use crate::topics::Topics;
+use crate::Delivery;
 use crate::topics::fan_out::FanOut;
 use crate::topics::render::{QUEUE_MESSAGE, size_bytes};
 
@@ -17,14 +18,14 @@ const TIMESTAMP_TOLERANCE_MS: u64 = 1_000;
 /// cannot be read now.
 pub(super) async fn step(
     node: &Node,
-    topics: &Topics,
+    delivery: &Delivery,
     parties: &Parties,
     page: HistoryPage,
 ) -> Option<ReplayStep> {
-    let mut items = find(node, topics, parties, &page, false).await;
+    let mut items = find(node, delivery, parties, &page, false).await;
     if items.is_none() {
         node.control().barrier().await.ok()?;
-        items = find(node, topics, parties, &page, true).await;
+        items = find(node, delivery, parties, &page, true).await;
     }
     Some(ReplayStep {
         has_failed: items.is_none(),
@@ -35,14 +36,14 @@ pub(super) async fn step(
 
 async fn find(
     node: &Node,
-    topics: &Topics,
+    delivery: &Delivery,
     parties: &Parties,
     page: &HistoryPage,
     is_current: bool,
 ) -> Option<Vec<ReplayItem>> {
     match page.order.target {
         Some(target) => for_queue(node, target, page),
-        None => for_subscription(node, topics, parties, page, is_current).await,
+        None => for_subscription(node, delivery, parties, page, is_current).await,
     }
 }
 
@@ -91,14 +92,14 @@ fn for_queue(node: &Node, queue: QueueId, page: &HistoryPage) -> Option<Vec<Repl
 /// Matches each message as a publish does. `is_current`: whether the catalogue was just read behind a barrier.
 async fn for_subscription(
     node: &Node,
-    topics: &Topics,
+    delivery: &Delivery,
     parties: &Parties,
     page: &HistoryPage,
     is_current: bool,
 ) -> Option<Vec<ReplayItem>> {
-    let (slots, tenant) = (&topics.filter_slots, parties.requester);
+    let (slots, tenant) = (&delivery.filter_slots, parties.requester);
     let parse = || {
-        topics
+        delivery
             .plans
             .of(node.catalogue(), parties.source.descriptor.id)
     };
@@ -115,7 +116,7 @@ async fn for_subscription(
             return Some(None);
         }
         let (arn, message) = (publication.topic_arn(), publication.message());
-        let mut fan_out = FanOut::new(node, &topics.queues, subscriptions, arn, &[&message]);
+        let mut fan_out = FanOut::new(node, &delivery.queues, subscriptions, arn, &[&message]);
         let Some(route) = fan_out.subscribers.pop()?.routes.pop() else {
             return Some(None);
         };

@@ -9,11 +9,12 @@ mod runner;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hikyaku_cluster::{Node, RunningReplay};
+use crate::RunningReplay;
+use hikyaku_cluster::Node;
 use tokio::sync::Semaphore;
 use tokio::task::{AbortHandle, JoinSet};
 
-use crate::topics::Topics;
+use crate::Delivery;
 use parties::Parties;
 use runner::Runner;
 
@@ -21,12 +22,12 @@ use runner::Runner;
 const PAGES_AT_ONCE: usize = 2;
 
 /// Runs a task for each replay until it is dropped, which stops them.
-pub(crate) async fn supervise(node: Arc<Node>, topics: Arc<Topics>) {
+pub(crate) async fn supervise(node: Arc<Node>, delivery: Arc<Delivery>) {
     let mut tasks = JoinSet::new();
     let mut running = BTreeMap::<RunningReplay, AbortHandle>::new();
     let mut pages = BTreeMap::<_, Arc<Semaphore>>::new();
     loop {
-        let mut replays = node.wait_for_replays().await;
+        let mut replays = delivery.wait_for_replays().await;
         while tasks.try_join_next().is_some() {}
         running.retain(|_, task| !task.is_finished());
         pages.retain(|_, slots| Arc::strong_count(slots) > 1);
@@ -39,7 +40,7 @@ pub(crate) async fn supervise(node: Arc<Node>, topics: Arc<Topics>) {
             let slots = slots.or_insert_with(|| Arc::new(Semaphore::new(PAGES_AT_ONCE)));
             let runner = Runner {
                 node: Arc::clone(&node),
-                topics: Arc::clone(&topics),
+                delivery: Arc::clone(&delivery),
                 replay,
                 pages: Arc::clone(slots),
             };

@@ -2,7 +2,8 @@
 
 use std::sync::Arc;
 
-use hikyaku_cluster::{HistoryPage, Node, RunningReplay};
+use crate::{HistoryPage, RunningReplay};
+use hikyaku_cluster::Node;
 use hikyaku_metadata::{QueueRecord, TenantId, TenantState};
 use hikyaku_sqs::arn::QueueArn;
 

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{Node, RunningReplay};
+use crate::RunningReplay;
+use hikyaku_cluster::Node;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{ReplayOrder, ReplayStep, Report};
 use tokio::sync::Semaphore;
@@ -11,7 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::items;
 use super::parties::Parties;
-use crate::topics::Topics;
+use crate::Delivery;
 
 /// The most messages in one step, and the same while other tenants are active.
 const PAGE_MAX: usize = 500;
@@ -32,7 +33,7 @@ const SHARE_INTERVAL: Duration = Duration::from_secs(1);
 /// See the module.
 pub(super) struct Runner {
     pub node: Arc<Node>,
-    pub topics: Arc<Topics>,
+    pub delivery: Arc<Delivery>,
     pub replay: RunningReplay,
     /// Bounds the pages in memory; shared with other replays.
     pub pages: Arc<Semaphore>,
@@ -100,15 +101,15 @@ impl Runner {
 
     /// `None` once this node has no more steps to take.
     async fn step(&self, parties: &Parties, page_max: usize) -> Option<Step> {
-        let (node, tenant) = (&self.node, parties.requester);
+        let (node, delivery, tenant) = (&self.node, &self.delivery, parties.requester);
         let _page = self.pages.acquire().await;
-        let empty = node.read_history(self.replay, 0).await?;
+        let empty = delivery.read_history(self.replay, 0).await?;
         if parties.is_overdue(&empty) {
             let step = ReplayStep {
                 has_failed: true,
                 ..empty.step
             };
-            return Some(match node.step_replay(self.replay, step).await {
+            return Some(match delivery.step_replay(self.replay, step).await {
                 true => {
                     Step::Failed("the replay kept the archive too long beyond its retention period")
                 }
@@ -128,16 +129,16 @@ impl Runner {
     }
 
     async fn copy_page(&self, parties: &Parties, page_max: usize) -> Option<Step> {
-        let page = self.node.read_history(self.replay, page_max).await?;
+        let page = self.delivery.read_history(self.replay, page_max).await?;
         if page.messages.is_empty() && !page.step.is_last {
             return Some(Step::Held("a message or its encryption key cannot be read"));
         }
         let order = page.order;
-        let Some(step) = items::step(&self.node, &self.topics, parties, page).await else {
+        let Some(step) = items::step(&self.node, &self.delivery, parties, page).await else {
             return Some(Step::Rejected);
         };
         let copies = step.items.len() as u32;
-        Some(match self.node.step_replay(self.replay, step).await {
+        Some(match self.delivery.step_replay(self.replay, step).await {
             true => Step::Taken { order, copies },
             false => Step::Rejected,
         })
@@ -149,12 +150,12 @@ impl Runner {
             error: Some(error),
             ..Report::new(self.replay.id)
         };
-        self.node.report_deliveries(source, report).await.ok();
+        self.delivery.report_deliveries(source, report).await.ok();
     }
 
     /// The partitions that share the rate: all of the queue's, if one does not respond in time.
     async fn running_partitions(&self, source: &QueueRecord, order: &ReplayOrder) -> u32 {
-        match timeout(RETRY_PAUSE, self.node.replay_status(source, order)).await {
+        match timeout(RETRY_PAUSE, self.delivery.replay_status(source, order)).await {
             Ok(Ok(status)) => status.running_partitions.max(1),
             Ok(Err(_)) | Err(_) => source.descriptor.visited().count().max(1) as u32,
         }

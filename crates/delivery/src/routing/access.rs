@@ -43,7 +43,7 @@ impl Routing<'_> {
     ) -> Cow<'t, str> {
         match (Arn::parse(sender.arn), Arn::parse(&target.arn)) {
             (Some(Arn { region, .. }), Some(written))
-                if written.region != region && !self.topics.queues.any_region =>
+                if written.region != region && !self.delivery.queues.any_region =>
             {
                 Arn { region, ..written }.to_string().into()
             }
@@ -57,7 +57,7 @@ impl Routing<'_> {
         sender: Sender<'_>,
         target: &Address,
     ) -> Result<Arc<QueueRecord>, Fault> {
-        let (catalogue, access) = (self.node.catalogue(), &self.topics.queues);
+        let (catalogue, access) = (self.node.catalogue(), &self.delivery.queues);
         let is_own = target.tenant == Some(self.source.tenant);
         // Whether the target of another tenant exists is not revealed.
         let record = target.find(catalogue).ok_or(if is_own {

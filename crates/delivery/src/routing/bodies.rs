@@ -1,7 +1,7 @@
 //! Collects the bodies of one event. Targets with equal payloads share a body.
 
+use crate::{EMIT_BODIES_MAX, EMIT_BYTES_MAX};
 use bytes::Bytes;
-use hikyaku_cluster::{EMIT_BODIES_MAX, EMIT_BYTES_MAX};
 use hikyaku_sqs::message::stored::StoredMessage;
 
 use super::{RoutingError, message};

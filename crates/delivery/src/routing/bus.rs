@@ -110,7 +110,7 @@ impl Routing<'_> {
             for (id, target) in rule.record.targets.keys().zip(&rule.targets[..shown]) {
                 let payload = resolution.apply_target(rule, target, &input).await?;
                 bytes += payload.as_ref().map_or(0, |payload| payload.len());
-                if bytes > hikyaku_cluster::EMIT_BYTES_MAX {
+                if bytes > crate::EMIT_BYTES_MAX {
                     return Err(RoutingError::TooLarge);
                 }
                 targets.push(TargetPreview {
@@ -134,7 +134,7 @@ impl Routing<'_> {
     /// `None` if the bus is deleted. A new plan parses every rule, which can take long.
     async fn bus_plan(&self, bus: &QueueRecord) -> Result<Option<Arc<BusPlan>>, RoutingError> {
         let (plans, catalogue, id) = (
-            &self.topics.bus_plans,
+            &self.delivery.bus_plans,
             self.node.catalogue(),
             bus.descriptor.id,
         );

@@ -19,7 +19,7 @@ use hikyaku_cluster::{Node, Turn, draw_uuids};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_sqs::message::stored::MessageId;
 
-use crate::Topics;
+use crate::Delivery;
 pub use bus::{RulePreview, TargetPreview};
 pub use routed::{Routed, commands};
 
@@ -27,7 +27,7 @@ pub use routed::{Routed, commands};
 #[derive(Clone, Copy)]
 pub struct Routing<'a> {
     node: &'a Node,
-    topics: &'a Topics,
+    delivery: &'a Delivery,
     source: &'a QueueRecord,
     turn: Option<&'a Turn>,
 }
@@ -64,10 +64,10 @@ pub enum RoutingError {
 
 impl<'a> Routing<'a> {
     /// For a bus or a schedule group.
-    pub fn new(node: &'a Node, topics: &'a Topics, source: &'a QueueRecord) -> Self {
+    pub fn new(node: &'a Node, delivery: &'a Delivery, source: &'a QueueRecord) -> Self {
         Self {
             node,
-            topics,
+            delivery,
             source,
             turn: None,
         }
@@ -107,7 +107,7 @@ impl<'a> Routing<'a> {
     async fn in_slots<T>(&self, steps: usize, step: impl FnMut(usize) -> T) -> Vec<T> {
         self.give_up_turn();
         Box::pin(
-            self.topics
+            self.delivery
                 .filter_slots
                 .run(self.node, self.source.tenant, steps, step),
         )

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::sync::Arc;
 
-use hikyaku_cluster::EMIT_BYTES_MAX;
+use crate::EMIT_BYTES_MAX;
 use hikyaku_events::arn::{DEFAULT_BUS, TargetKind};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{Destination, EmitRoute, SubscriptionId, Target};

@@ -1,7 +1,7 @@
 //! A resolved event, and how several share a command.
 
+use crate::{EMIT_BODIES_MAX, EMIT_BYTES_MAX};
 use bytes::Bytes;
-use hikyaku_cluster::{EMIT_BODIES_MAX, EMIT_BYTES_MAX};
 use hikyaku_queue::Emission;
 
 use crate::costs::BYTES_PER_COPY;

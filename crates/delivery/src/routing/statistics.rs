@@ -5,8 +5,10 @@
 
 use std::collections::BTreeMap;
 
+use crate::Delivery;
+use crate::TopicStatistics;
 use futures_util::future::join_all;
-use hikyaku_cluster::{Node, TopicStatistics, rule_target_id};
+use hikyaku_cluster::rule_target_id;
 use hikyaku_metadata::{QueueRecord, SourceKind};
 use hikyaku_queue::{DeliveryCounts, Failure, SubscriptionId, SubscriptionStatus};
 use hikyaku_scheduler::invocation::Invocation;
@@ -39,8 +41,8 @@ pub struct RuleStatistics {
 }
 
 /// Reads the statistics of a bus.
-pub async fn of_bus(node: &Node, bus: &QueueRecord) -> BusStatistics {
-    let found = node.catalogue().bus_with_rules(bus.descriptor.id);
+pub async fn of_bus(delivery: &Delivery, bus: &QueueRecord) -> BusStatistics {
+    let found = delivery.node.catalogue().bus_with_rules(bus.descriptor.id);
     let records = found.map(|(_, rules)| rules).unwrap_or_default();
     let mut ids = Vec::new();
     for rule in &records {
@@ -51,7 +53,7 @@ pub async fn of_bus(node: &Node, bus: &QueueRecord) -> BusStatistics {
                 .map(|name| rule_target_id(rule.id, name)),
         );
     }
-    let total = with_forwarded(node, bus, &ids).await;
+    let total = with_forwarded(delivery, bus, &ids).await;
     let rules = records.iter().map(|rule| {
         let status_of = |name: &String| total.subscriptions[&rule_target_id(rule.id, name)].clone();
         let statistics = RuleStatistics {
@@ -73,23 +75,27 @@ pub async fn of_bus(node: &Node, bus: &QueueRecord) -> BusStatistics {
 
 /// Reads the statistics that the schedules of a group with this target and dead-letter queue share.
 pub async fn of_schedule(
-    node: &Node,
+    delivery: &Delivery,
     group: &QueueRecord,
     name: &str,
     schedule: &Schedule,
 ) -> Option<SubscriptionStatus> {
     let arn = schedule.arn(&group.tenant.to_string(), group.own_name(), name);
     let id = target_id(schedule, &Invocation::new(schedule, &arn, 0).ok()?);
-    node.topic_statistics(group).await.subscriptions.remove(&id)
+    delivery
+        .topic_statistics(group)
+        .await
+        .subscriptions
+        .remove(&id)
 }
 
 /// Reads the statistics of a topic or a bus. They have each of `ids`, with what its tenant's rules and schedules sent.
 pub async fn with_forwarded(
-    node: &Node,
+    delivery: &Delivery,
     target: &QueueRecord,
     ids: &[SubscriptionId],
 ) -> TopicStatistics {
-    let mut total = node.topic_statistics(target).await;
+    let mut total = delivery.topic_statistics(target).await;
     for id in ids {
         total
             .subscriptions
@@ -102,13 +108,15 @@ pub async fn with_forwarded(
             });
     }
     let all = |kind| {
-        node.catalogue()
+        delivery
+            .node
+            .catalogue()
             .sources(kind, target.tenant, "", None, usize::MAX)
     };
     let mut sources = [all(SourceKind::Bus), all(SourceKind::ScheduleGroup)].concat();
     sources.retain(|source| source.descriptor.id != target.descriptor.id);
     for chunk in sources.chunks(CONCURRENT_READS) {
-        for more in join_all(chunk.iter().map(|source| node.topic_statistics(source))).await {
+        for more in join_all(chunk.iter().map(|source| delivery.topic_statistics(source))).await {
             total.is_complete &= more.is_complete;
             for (id, status) in more.subscriptions {
                 total

@@ -79,7 +79,7 @@ impl Resolution<'_> {
     }
 
     async fn topic_plan(&self, topic: QueueId) -> Option<Arc<Plan>> {
-        let (plans, catalogue) = (&self.routing.topics.plans, self.routing.node.catalogue());
+        let (plans, catalogue) = (&self.routing.delivery.plans, self.routing.node.catalogue());
         match plans.cached(catalogue, topic) {
             Some(plan) => Some(plan),
             None => self
@@ -96,9 +96,9 @@ impl Resolution<'_> {
         topic_arn: &str,
         message: &Message<'_>,
     ) -> Result<FanOut, RoutingError> {
-        let (node, topics, tenant) = (
+        let (node, delivery, tenant) = (
             self.routing.node,
-            self.routing.topics,
+            self.routing.delivery,
             self.routing.source.tenant,
         );
         let (subscriptions, messages) = (&plan.subscriptions, [message]);
@@ -107,14 +107,14 @@ impl Resolution<'_> {
         {
             return Ok(FanOut::new(
                 node,
-                &topics.queues,
+                &delivery.queues,
                 subscriptions,
                 topic_arn,
                 &messages,
             ));
         }
         self.routing.give_up_turn();
-        Ok(FanOut::in_slots(node, topics, tenant, subscriptions, topic_arn, &messages).await)
+        Ok(FanOut::in_slots(node, delivery, tenant, subscriptions, topic_arn, &messages).await)
     }
 
     async fn sign(
@@ -123,13 +123,13 @@ impl Resolution<'_> {
         plan: &Plan,
         fan_out: &FanOut,
     ) -> Result<(), RoutingError> {
-        let (node, topics, tenant) = (
+        let (node, delivery, tenant) = (
             self.routing.node,
-            self.routing.topics,
+            self.routing.delivery,
             self.routing.source.tenant,
         );
-        let signer = topics
-            .signer(node, self.origin.base_url, plan.signs_with_sha256)
+        let signer = delivery
+            .signer(self.origin.base_url, plan.signs_with_sha256)
             .await;
         let signer = signer.map_err(|_| RoutingError::Unavailable)?;
         let sign_all = || {
@@ -137,7 +137,10 @@ impl Resolution<'_> {
                 .envelopes_of(0)
                 .for_each(|protocol| publication.sign(protocol, &signer))
         };
-        topics.signing_slots.run_once(node, tenant, sign_all).await;
+        delivery
+            .signing_slots
+            .run_once(node, tenant, sign_all)
+            .await;
         self.routed.cost += SIGNED_COST;
         Ok(())
     }

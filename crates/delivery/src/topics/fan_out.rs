@@ -10,7 +10,7 @@ use hikyaku_sns::filter::FilterInput;
 use hikyaku_sns::message::Message;
 use hikyaku_sns::publication::Format;
 
-use super::Topics;
+use super::Delivery;
 use super::plans::Planned;
 use super::queue_access::{NamedQueue, QueueAccess};
 
@@ -57,15 +57,15 @@ impl FanOut {
     /// Like [`Self::new`], in a tenant's share of the filter slots.
     pub async fn in_slots(
         node: &Node,
-        topics: &Topics,
+        delivery: &Delivery,
         tenant: TenantId,
         subscriptions: &[Planned],
         topic_arn: &str,
         messages: &[&Message<'_>],
     ) -> Self {
-        let mut matcher = Matcher::new(node, &topics.queues, topic_arn, messages);
+        let mut matcher = Matcher::new(node, &delivery.queues, topic_arn, messages);
         let step = |index: usize| matcher.subscriber(&subscriptions[index]);
-        let slots = &topics.filter_slots;
+        let slots = &delivery.filter_slots;
         let subscribers = slots.run(node, tenant, subscriptions.len(), step).await;
         Self {
             subscribers,

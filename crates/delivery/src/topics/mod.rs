@@ -19,21 +19,28 @@ use hikyaku_aws::error::AwsError;
 use hikyaku_aws::network::Network;
 use hikyaku_cluster::Node;
 use hikyaku_metadata::TenantId;
+use hikyaku_records::Records;
 
 use self::cpu_slots::CpuSlots;
 use self::plans::Plan;
 use self::queue_access::QueueAccess;
 use self::signer::{EnvelopeSigner, SigningKeys};
 use crate::bus_plan::BusPlan;
+use crate::firing::counters::Firing;
 use crate::plan_cache::PlanCache;
 use crate::policies::PolicyCache;
 use crate::ports::Ports;
+use crate::relay::shared::Relays;
 use crate::webhooks::budget::{Budget, WebhookUsage};
 use crate::webhooks::client::Client;
 use crate::webhooks::config::WebhookConfig;
 
-/// The state that all requests for topics and buses share.
-pub struct Topics {
+/// What the requests for topics, buses and schedules share with the background work of this process.
+pub struct Delivery {
+    pub(crate) node: Arc<Node>,
+    pub(crate) records: Arc<Records>,
+    pub(crate) relays: Relays,
+    pub(crate) firing: Firing,
     /// The settings.
     pub config: TopicConfig,
     /// The parsed subscriptions of each topic.
@@ -91,15 +98,22 @@ impl Default for TopicConfig {
     }
 }
 
-impl Topics {
-    /// `any_region`: whether the resources in policies match whatever their region.
+impl Delivery {
+    /// `any_region`: whether the resources in policies match whatever their region. `stored_bytes_max` limits each tenant.
     pub fn new(
+        records: Arc<Records>,
         config: &TopicConfig,
         policies: Arc<PolicyCache>,
         region: &str,
         any_region: bool,
+        stored_bytes_max: Option<u64>,
     ) -> Self {
+        let node = Arc::clone(records.node());
         Self {
+            relays: Relays::new(node.router().routes().len(), stored_bytes_max),
+            firing: Firing::default(),
+            node,
+            records,
             plans: PlanCache::default(),
             bus_plans: PlanCache::default(),
             events_without_bus: AtomicU64::default(),
@@ -119,15 +133,24 @@ impl Topics {
         }
     }
 
+    /// The node that stores and delivers the messages.
+    pub fn node(&self) -> &Arc<Node> {
+        &self.node
+    }
+
+    /// Its usage, audit log and time series.
+    pub fn records(&self) -> &Arc<Records> {
+        &self.records
+    }
+
     /// The signer of envelopes whose links start with `base_url`.
     pub async fn signer(
         &self,
-        node: &Node,
         base_url: &str,
         uses_sha256: bool,
     ) -> Result<EnvelopeSigner, AwsError> {
         let base_url = self.config.certificate_url.as_deref().unwrap_or(base_url);
-        self.signing_keys.signer(node, base_url, uses_sha256).await
+        self.signing_keys.signer(self, base_url, uses_sha256).await
     }
 
     /// The tenants whose HTTP subscriptions hold a part of the budget, or wait for one.

@@ -13,7 +13,8 @@ use crate::routing::message::{self as routed, OVERFLOW, ROUTED};
 /// The format of an item whose body is a message of a queue. No [`Format`] has this byte.
 pub(crate) const QUEUE_MESSAGE: u8 = u8::MAX;
 
-/// See [`hikyaku_cluster::Render`].
+/// Turns a published body into a message of a queue; `None` if it cannot be decoded. `sequence` is the `SequenceNumber` of
+/// its publish.
 pub fn render(
     item: &Item,
     sequence: u64,

@@ -7,7 +7,8 @@ use hikyaku_sqs::message::stored::StoredMessage;
 
 use super::render::size_bytes;
 
-/// See [`hikyaku_cluster::Describe`]. A redriven message gets the id that its consumers have seen.
+/// Returns the size and the group of a restored message or publication, and its body; `None` if that cannot be decoded.
+/// `redriven` has the partition and name of its latest redrive. It then gets the id that its consumers have seen.
 pub fn describe(
     body: Vec<u8>,
     queue: &QueueRecord,

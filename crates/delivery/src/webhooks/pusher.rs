@@ -21,7 +21,7 @@ use super::budget::Slot;
 use super::claim::Claim;
 use super::client::PostError;
 use super::endpoint::{Endpoint, Origin};
-use crate::topics::Topics;
+use crate::Delivery;
 use crate::topics::queue_access::NamedQueue;
 use crate::topics::records::delivery_policy_of;
 use crate::topics::render::outgoing;
@@ -44,7 +44,7 @@ const AGE_MAX_MS: u64 = 23 * 86_400_000;
 /// The pusher of one subscription.
 pub(super) struct Pusher {
     node: Arc<Node>,
-    topics: Arc<Topics>,
+    delivery: Arc<Delivery>,
     key: SubscriptionKey,
     buffer: Arc<QueueRecord>,
     origin: Origin,
@@ -79,7 +79,7 @@ impl Drop for RequestPermit {
 impl Pusher {
     pub(super) fn new(
         node: Arc<Node>,
-        topics: Arc<Topics>,
+        delivery: Arc<Delivery>,
         subscription: &SubscriptionRecord,
         buffer: Arc<QueueRecord>,
     ) -> Arc<Self> {
@@ -87,7 +87,7 @@ impl Pusher {
         let endpoint = Endpoint::parse(subscription.endpoint.as_str());
         Arc::new(Self {
             node,
-            topics,
+            delivery,
             key,
             buffer,
             origin: endpoint.map(|endpoint| endpoint.origin).unwrap_or_default(),
@@ -212,7 +212,7 @@ impl Pusher {
         let body: Bytes = message.body.slice_ref(request.body.as_bytes());
         let started = Instant::now();
         let posted = self
-            .topics
+            .delivery
             .client
             .post(claim, &endpoint, &headers, body)
             .await;
@@ -234,7 +234,7 @@ impl Pusher {
             return Some(false);
         };
         let resolve = || {
-            self.topics
+            self.delivery
                 .queues
                 .resolve(&self.node, &named, &request.topic_arn)
         };
@@ -252,7 +252,10 @@ impl Pusher {
             });
         // Within one tenant, the bytes only move out of the buffer.
         if queue.tenant != self.buffer.tenant
-            && !self.node.admit_delivery(&queue, message.size_bytes).await
+            && !self
+                .delivery
+                .admit_delivery(&queue, message.size_bytes)
+                .await
         {
             return None;
         }
@@ -303,7 +306,7 @@ impl Pusher {
                 .get(self.key.topic)
                 .filter(|_| report != nothing())
             {
-                self.node.report_deliveries(&topic, report).await.ok();
+                self.delivery.report_deliveries(&topic, report).await.ok();
             }
         }
     }

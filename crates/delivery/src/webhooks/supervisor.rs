@@ -9,13 +9,13 @@ use hikyaku_queue::SubscriptionId;
 use tokio::task::{AbortHandle, JoinSet};
 
 use super::pusher::Pusher;
-use crate::topics::Topics;
+use crate::Delivery;
 
 /// How soon a change of leadership is noticed. Without HTTP subscriptions there is no timer.
 const LEADERSHIP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until it is dropped, which stops the pushers. What they had received becomes visible again.
-pub(crate) async fn supervise(node: Arc<Node>, topics: Arc<Topics>) {
+pub(crate) async fn supervise(node: Arc<Node>, delivery: Arc<Delivery>) {
     let (catalogue, router) = (node.catalogue(), node.router());
     let mut synced = catalogue.watch_synced();
     let (mut tasks, mut running) = (
@@ -42,8 +42,14 @@ pub(crate) async fn supervise(node: Arc<Node>, topics: Arc<Topics>) {
                     continue;
                 };
                 let id = subscription.key.id;
-                let pusher =
-                    || Pusher::new(Arc::clone(&node), Arc::clone(&topics), subscription, buffer);
+                let pusher = || {
+                    Pusher::new(
+                        Arc::clone(&node),
+                        Arc::clone(&delivery),
+                        subscription,
+                        buffer,
+                    )
+                };
                 let task = before.remove(&id).filter(|it| !it.is_finished());
                 running.insert(id, task.unwrap_or_else(|| tasks.spawn(pusher().run())));
             }

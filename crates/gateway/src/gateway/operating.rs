@@ -56,7 +56,10 @@ impl Gateway {
         action: &str,
         json: &[u8],
     ) -> Result<Vec<u8>, SqsError> {
-        let node = self.node.get().ok_or_else(SqsError::service_unavailable)?;
+        let delivery = self
+            .delivery
+            .get()
+            .ok_or_else(SqsError::service_unavailable)?;
         let tenant = Tenant::new(tenant);
         let access = self.access();
         let local = format!("http://{NO_HOST}");
@@ -69,13 +72,13 @@ impl Gateway {
         let tally = Tally::default();
         let context = RequestContext {
             connection: None,
-            node,
+            node: delivery.node(),
             access: &access,
             action: (),
             protocol: Protocol::Json,
             tenant: &tenant,
             granted: None::<()>,
-            topics: &self.topics,
+            delivery,
             source: RequestSource {
                 address: source.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST)),
                 client_unknown: false,
@@ -116,7 +119,7 @@ impl Gateway {
         let owner = Sqs::owner(&call);
         if source.is_some() && owner != tenant.id {
             admit_request(
-                node,
+                call.node,
                 owner,
                 Sqs::request_class(call.action),
                 json.len() as u64,

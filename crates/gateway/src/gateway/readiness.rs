@@ -13,7 +13,7 @@ use crate::http::responses::text;
 impl Gateway {
     /// `/readyz`: whether a load balancer should send clients here, and if not, why.
     pub(super) fn readiness(&self, stopping: bool) -> Response {
-        match self.node.get() {
+        match self.node() {
             _ if stopping || self.draining.load(Ordering::Relaxed) => {
                 text(503, "not ready: stopping\n")
             }

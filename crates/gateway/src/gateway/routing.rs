@@ -99,7 +99,7 @@ impl Gateway {
     /// A signing certificate, which another process may have just added.
     async fn certificate_response(&self, id: &str) -> Response {
         let unavailable = || text(503, "certificates are unavailable; try again later\n");
-        let Some(node) = self.node.get() else {
+        let Some(node) = self.node() else {
             return unavailable();
         };
         if node.catalogue().certificate(id).is_none() && node.control().barrier().await.is_err() {
@@ -113,9 +113,9 @@ impl Gateway {
 
     /// `/metrics` on the client port.
     fn metrics_response(&self) -> Response {
-        match self.node.get() {
+        match self.node() {
             _ if !self.config.serves_metrics => text(404, "metrics are on the admin port\n"),
-            Some(node) => text(200, self.metrics_page(node)),
+            Some(_) => text(200, self.metrics_page()),
             None => text(
                 503,
                 "metrics are unavailable until the node joins a cluster\n",

@@ -68,8 +68,6 @@ impl Gateway {
         mut stop: watch::Receiver<bool>,
     ) {
         let mut connections = JoinSet::new();
-        let mut pushers = JoinSet::new();
-        pushers.spawn(Arc::clone(&self).deliver_in_background());
         let limits = &self.limiter.connections;
         // Evicted connections that do not close delay only one accept.
         let mut is_stalled = false;
@@ -108,22 +106,8 @@ impl Gateway {
             }
         }
         drop(listener);
-        pushers.shutdown().await;
         while let Some(ended) = connections.join_next().await {
             report(ended);
-        }
-    }
-
-    /// Delivers to HTTP subscriptions and runs replays, once there is a node and no other listener does it.
-    async fn deliver_in_background(self: Arc<Self>) {
-        let _only = self.pushing.lock().await;
-        loop {
-            match self.node.get() {
-                Some(node) => {
-                    return hikyaku_delivery::run(Arc::clone(node), Arc::clone(&self.topics)).await;
-                }
-                None => self.node_set.notified().await,
-            }
         }
     }
 

@@ -25,8 +25,7 @@ impl Gateway {
             .map(Sqs::request_class)
             .or_else(|| SnsAction::from_name(name).map(Sns::request_class))
             .unwrap_or(RequestClass::Other);
-        self.node
-            .get()
+        self.node()
             .map_or(Ok(()), |node| admit_request(node, tenant, class, bytes))
     }
 }

@@ -14,7 +14,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
 use hikyaku_cluster::{ConditionKind, Node, PartitionHandle, Shortage};
+use hikyaku_delivery::Delivery;
 use hikyaku_prometheus::write_metrics;
+use hikyaku_records::Records;
 
 use self::exchanges::ExchangeMetrics;
 use self::messages::MessageMetrics;
@@ -109,7 +111,8 @@ impl Metrics {
     }
 
     /// Writes the page.
-    pub(crate) fn page(&self, node: &Node, is_ready: bool, connections: usize) -> String {
+    pub(crate) fn page(&self, delivery: &Delivery, is_ready: bool, connections: usize) -> String {
+        let (node, records) = (delivery.node(), delivery.records());
         let mut page = String::with_capacity(16 << 10);
         self.requests.write(&mut page);
         let refused = RefusedConnection::ALL.map(|by| {
@@ -142,18 +145,18 @@ impl Metrics {
                 "Memory limit for queue state (limits.memory_bytes); sends are throttled near it." =>
                 node.state_bytes_max();
             gauge hikyaku_time_series_bytes "Memory used by the console's time series on this node." =>
-                node.time_series().bytes();
+                records.time_series().bytes();
             gauge hikyaku_time_series_bytes_max "Memory limit for the console's time series." =>
-                node.time_series().bytes_max();
+                records.time_series().bytes_max();
             counter hikyaku_sends_refused_total[shortage]
                 "Sends rejected by this node as leader, by the exhausted resource: disk space or memory." => refused_sends;
             counter hikyaku_messages_expired_total[reason]
                 "Messages that expired in the partitions that this node leads, by reason: retention or ttl." => node.expired_messages();
         }
         self.messages.write(&mut page, node);
-        topics::write(&mut page, node);
-        ticks::write(&mut page, node);
-        write_audit(&mut page, node);
+        topics::write(&mut page, delivery);
+        ticks::write(&mut page, delivery);
+        write_audit(&mut page, records);
         write_backup(&mut page, node);
         write_membership(&mut page, node);
         write_partitions(&mut page, node);
@@ -174,8 +177,8 @@ fn write_backup(page: &mut String, node: &Node) {
     }
 }
 
-fn write_audit(page: &mut String, node: &Node) {
-    let stats = node.audit_stats();
+fn write_audit(page: &mut String, records: &Records) {
+    let stats = records.audit_stats();
     let dropped = [
         ("buffer_full", stats.dropped_buffer_full),
         ("rate_limit", stats.dropped_rate_limit),

@@ -1,10 +1,10 @@
 //! The metrics of schedules and scheduled rules.
 
-use hikyaku_cluster::Node;
+use hikyaku_delivery::Delivery;
 use hikyaku_prometheus::write_metrics;
 
-pub(super) fn write(page: &mut String, node: &Node) {
-    let ticks = node.tick_statistics();
+pub(super) fn write(page: &mut String, delivery: &Delivery) {
+    let ticks = delivery.tick_statistics();
     let outcomes = [("fired", ticks.fired), ("postponed", ticks.postponed)];
     write_metrics! { page;
         counter hikyaku_ticks_total[outcome] "Ticks of schedules and rules that fired, and attempts that were postponed." => outcomes;

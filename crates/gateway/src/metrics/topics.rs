@@ -3,14 +3,15 @@
 use std::sync::atomic::Ordering;
 
 use hikyaku_cluster::Node;
-use hikyaku_delivery::{Topics, WebhookUsage};
+use hikyaku_delivery::{Delivery, WebhookUsage};
 use hikyaku_metadata::QueueRole;
 use hikyaku_prometheus::write_metrics;
 
-pub(super) fn write(page: &mut String, node: &Node) {
+pub(super) fn write(page: &mut String, delivery: &Delivery) {
+    let node = delivery.node();
     let (topics, subscriptions) = node.catalogue().topic_totals();
     let (backlog, oldest_ms) = backlog(node, subscriptions > 0);
-    let counts = node.topic_counts();
+    let counts = delivery.topic_counts();
     let deliveries = [
         ("delivered", counts.deliveries.delivered),
         ("filtered", counts.deliveries.filtered),
@@ -35,23 +36,23 @@ pub(super) fn write(page: &mut String, node: &Node) {
     }
 }
 
-pub(crate) fn write_webhooks(page: &mut String, topics: &Topics) {
-    let by_tenant = topics.webhook_usage();
+pub(crate) fn write_webhooks(page: &mut String, delivery: &Delivery) {
+    let by_tenant = delivery.webhook_usage();
     let total = |field: fn(&WebhookUsage) -> usize| by_tenant.values().map(field).sum::<usize>();
     write_metrics! { page;
         gauge hikyaku_webhook_requests "Requests to HTTP subscriptions in progress." => total(|usage| usage.requests);
         gauge hikyaku_webhook_requests_max "Limit for requests to HTTP subscriptions, derived from the open file limit." =>
-            topics.config.webhooks.requests();
+            delivery.config.webhooks.requests();
         gauge hikyaku_webhook_body_bytes "Body memory held by requests to HTTP subscriptions." => total(|usage| usage.body_bytes);
         gauge hikyaku_webhook_waiting_subscriptions "HTTP subscriptions that wait for their tenant's share of requests or memory." =>
             total(|usage| usage.waiting);
     }
 }
 
-pub(crate) fn write_events(page: &mut String, topics: &Topics) {
+pub(crate) fn write_events(page: &mut String, delivery: &Delivery) {
     write_metrics! { page;
         counter hikyaku_events_without_bus_total "Events that were accepted and dropped because their bus does not exist." =>
-            topics.events_without_bus.load(Ordering::Relaxed);
+            delivery.events_without_bus.load(Ordering::Relaxed);
     }
 }
 

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use hikyaku_cluster::Node;
+use hikyaku_delivery::Delivery;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::error::SqsError;
@@ -15,6 +16,8 @@ use crate::services::sqs::errors;
 /// An admin operation in progress.
 pub(crate) struct Call<'a> {
     pub(crate) node: &'a Node,
+    /// Its topics, buses and replays.
+    pub(crate) delivery: &'a Delivery,
     pub(crate) tenant: &'a Tenant,
     /// The region of ARNs in the response.
     pub(crate) region: &'a str,

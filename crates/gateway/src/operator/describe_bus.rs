@@ -31,7 +31,7 @@ pub(super) async fn describe(
     let Some(record) = record else {
         return Ok(bus);
     };
-    let mut statistics = statistics::of_bus(call.node, &record).await;
+    let mut statistics = statistics::of_bus(call.delivery, &record).await;
     for rule in rules_of(call, &record) {
         let counts = statistics.rules.remove(&rule.key.name).unwrap_or_default();
         bus.rules.push(describe_rule(call, &rule, counts).await?);
@@ -41,7 +41,7 @@ pub(super) async fn describe(
     // Not from `statistics`, which adds up the tenant's buses and groups.
     let mut delay = None;
     if bus.rules.iter().any(is_scheduled) {
-        let mut own = call.node.topic_statistics(&record).await.subscriptions;
+        let mut own = call.delivery.topic_statistics(&record).await.subscriptions;
         delay = own
             .remove(&FIRING_STATUS)
             .and_then(|firing| firing.last_failure);
@@ -97,7 +97,7 @@ async fn add_ticks(
     if !is_scheduled(rule) {
         return true;
     }
-    let stored = call.node.timer(bus, &rule.name).await;
+    let stored = call.delivery.timer(bus, &rule.name).await;
     if let Ok(Some(stored)) = &stored {
         rule.next_tick = stored
             .timer
@@ -105,7 +105,10 @@ async fn add_ticks(
             .filter(|_| stored.timer.is_enabled)
             .map(|tick| tick.at_ms);
         rule.last_tick = stored.timer.last_tick_ms;
-        let (now_ms, is_held) = (call.node.clock().wall_ms(), !call.node.fires_ticks_of(bus));
+        let (now_ms, is_held) = (
+            call.node.clock().wall_ms(),
+            !call.delivery.fires_ticks_of(bus),
+        );
         rule.status = Some(status(&stored.timer, 0, is_held, delay, now_ms));
     }
     stored.is_ok()

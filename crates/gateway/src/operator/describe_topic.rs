@@ -32,10 +32,10 @@ pub(super) async fn describe(
         |record: &SubscriptionRecord| catalogue.buffer_of(record).map(|it| it.descriptor.id);
     let buffers: Vec<_> = records.iter().filter_map(|it| buffer_of(it)).collect();
     let ids: Vec<_> = records.iter().map(|record| record.key.id).collect();
-    let mut statistics = with_forwarded(node, &topic, &ids).await;
+    let mut statistics = with_forwarded(call.delivery, &topic, &ids).await;
     let buffered = match buffers.is_empty() {
         true => None,
-        false => Some(node.buffer_statistics(&buffers).await),
+        false => Some(call.delivery.buffer_statistics(&buffers).await),
     };
     let arn = call.topic_arn(&topic);
     let replay_states = join_all(records.iter().map(|it| replays::status(&call, it))).await;
@@ -63,7 +63,7 @@ pub(super) async fn describe(
                 error.message
             );
         }
-        if in_buffer >= u64::from(call.topics.config.backlog_messages) {
+        if in_buffer >= u64::from(call.delivery.config.backlog_messages) {
             match &mut description.last_error {
                 Some(error) => error.message = format!("{}; {BUFFER_FULL}", error.message),
                 none => {
@@ -113,7 +113,7 @@ fn dead_letter_fault(
 /// Why a queue would not take a message of the topic now.
 fn queue_fault(call: &Call<'_>, topic: &QueueRecord, named: &NamedQueue) -> Option<String> {
     let queue = call
-        .topics
+        .delivery
         .queues
         .resolve(call.node, named, &call.topic_arn(topic).to_string());
     queue.err().map(|it| it.to_string())

@@ -51,6 +51,7 @@ pub(crate) async fn run(
     let sns: SnsCall<'_> = operator.for_action(hikyaku_sns::action::Action::ListTopics);
     let call = &Call {
         node: sns.node,
+        delivery: sns.delivery,
         tenant: sns.tenant,
         region: sns.region,
     };

@@ -127,7 +127,7 @@ async fn running(source: &QueueRecord, call: &Call<'_>) -> Result<Option<ReplayO
         return Ok(None);
     };
     let status = call
-        .node
+        .delivery
         .replay_status(source, &order)
         .await
         .map_err(errors::of_call)?;
@@ -140,7 +140,7 @@ async fn put_order(
     call: &Call<'_>,
 ) -> Result<ReplayDescription, SqsError> {
     let is_replaced = call
-        .node
+        .delivery
         .replace_replay(source, order)
         .await
         .map_err(of_change)?;
@@ -170,7 +170,7 @@ async fn describe(source: &QueueRecord, call: &Call<'_>) -> Result<ReplayDescrip
         return Ok(description);
     };
     let status = call
-        .node
+        .delivery
         .replay_status(source, &order)
         .await
         .map_err(errors::of_call)?;
@@ -209,7 +209,7 @@ async fn delay_reason(
     order: &ReplayOrder,
     call: &Call<'_>,
 ) -> Option<String> {
-    let mut statistics = call.node.topic_statistics(source).await;
+    let mut statistics = call.delivery.topic_statistics(source).await;
     let (at_ms, failure) = statistics.subscriptions.remove(&order.id)?.last_failure?;
     let reason = failure.to_string().strip_prefix("delayed: ")?.to_owned();
     (call.node.clock().wall_ms() < at_ms + DELAY_SHOWN_MS).then_some(reason)

@@ -49,7 +49,7 @@ async fn find(call: &Operator<'_>, full_name: &str) -> Result<Stored, SqsError> 
     let group = group
         .map_err(|_| SqsError::service_unavailable())?
         .ok_or_else(missing)?;
-    let stored = call.node.timer(&group, name).await;
+    let stored = call.delivery.timer(&group, name).await;
     let stored = stored
         .map_err(|error| of_scheduler(of_call(error)))?
         .ok_or_else(missing)?;
@@ -112,9 +112,12 @@ pub(super) async fn describe(
         members,
     } = find(call, &request.name).await?;
     let node = call.node;
-    let (now_ms, is_held) = (node.clock().wall_ms(), !node.fires_ticks_of(&group));
-    let of_target = statistics::of_schedule(node, &group, &timer.key, &schedule).await;
-    let mut of_group = node.topic_statistics(&group).await;
+    let (now_ms, is_held) = (
+        node.clock().wall_ms(),
+        !call.delivery.fires_ticks_of(&group),
+    );
+    let of_target = statistics::of_schedule(call.delivery, &group, &timer.key, &schedule).await;
+    let mut of_group = call.delivery.topic_statistics(&group).await;
     let delay = of_group
         .subscriptions
         .remove(&FIRING_STATUS)

@@ -26,7 +26,7 @@ pub(super) async fn test(
         ..facts_of(call.topic()?)
     };
     let job = || matches(&request, topic);
-    let slots = &call.topics.filter_slots;
+    let slots = &call.delivery.filter_slots;
     call.turn.lapse();
     let matches = slots.run_once(call.node, call.tenant.id, job).await?;
     Ok(TestedFilter { matches })

@@ -40,7 +40,7 @@ impl Pipeline<'_> {
         }
         let mut checked = self.check_head();
         if matches!(checked, Err(KeyError::NewSession))
-            && let Some(node) = gateway.node.get()
+            && let Some(node) = gateway.node()
         {
             Box::pin(catch_up(node)).await?;
             checked = self.check_head();
@@ -79,14 +79,14 @@ impl Pipeline<'_> {
         };
         if caller.is_known() {
             phase.authenticated();
-            let node = gateway.node.get().map(|node| &**node);
+            let node = gateway.node().map(|node| &**node);
             admit_connection(node, self.connection, caller.tenant().id)?;
         }
         Ok((caller, body, Some(memory)))
     }
 
     fn check_head(&self) -> Result<CheckedHead, KeyError> {
-        let node = self.gateway.node.get().map(|node| &**node);
+        let node = self.gateway.node().map(|node| &**node);
         let access = self.gateway.access();
         access.check_head(self.head, self.client.outer_host, SIGNING_NAMES, node)
     }
@@ -97,8 +97,7 @@ impl Pipeline<'_> {
         signature.is_none_or(|signature| signature.contains("/sts/aws4_request"))
             && self
                 .gateway
-                .node
-                .get()
+                .node()
                 .is_none_or(|node| node.catalogue().has_issuers() || !node.knows_access_keys())
     }
 

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hikyaku_cluster::AuditQuery;
 use hikyaku_metadata::Limit;
+use hikyaku_records::AuditQuery;
 use serde_json::{Value, json};
 
 use crate::contract::events::{state, wire};
@@ -159,7 +159,7 @@ async fn put_events_takes_from_the_send_rate() {
     let errors: Vec<_> = results.into_iter().filter_map(Result::err).collect();
     assert_eq!(errors[0].0, "ThrottlingException");
     fixture.events(BOB, "ListRules", members()).await;
-    let billed = fixture.0.node.meter().totals()[&tenant(BOB)].requests;
+    let billed = fixture.0.records.meter().totals()[&tenant(BOB)].requests;
     assert_eq!(billed, 33 - errors.len() as u64);
 }
 
@@ -195,7 +195,7 @@ async fn changes_are_audited_without_patterns_inputs_and_tag_values() {
     };
     let page = fixture
         .0
-        .node
+        .records
         .read_audit_log(&query, |record| record.action.starts_with("events:"));
     let mut found = Vec::new();
     for record in page.await.unwrap().records {

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_cluster::Node;
+use hikyaku_delivery::Delivery;
 use hikyaku_delivery::FIRING_STATUS;
 use hikyaku_events::rule::Rule;
 use hikyaku_metadata::{Limit, QueueRecord, RuleChange, RuleKey, SourceKind, TenantState};
@@ -28,6 +29,7 @@ const LATENESS: &str = "hikyaku_tick_lateness_seconds";
 struct Source<'a> {
     fixture: &'a Fixture,
     node: &'a Node,
+    delivery: &'a Delivery,
     owner: Signer,
     record: Arc<QueueRecord>,
 }
@@ -45,6 +47,7 @@ impl<'a> Source<'a> {
         Self {
             fixture,
             node,
+            delivery: &fixture.0.delivery,
             owner,
             record,
         }
@@ -92,7 +95,7 @@ impl<'a> Source<'a> {
             last_tick_ms: None,
         };
         assert_eq!(
-            self.node
+            self.delivery
                 .put_timer(&self.record, put, definition.into())
                 .await,
             Ok(Ok(()))
@@ -105,7 +108,13 @@ impl<'a> Source<'a> {
     }
 
     async fn timer(&self, name: &str) -> Option<Timer> {
-        Some(self.node.timer(&self.record, name).await.unwrap()?.timer)
+        Some(
+            self.delivery
+                .timer(&self.record, name)
+                .await
+                .unwrap()?
+                .timer,
+        )
     }
 
     async fn drain(&self) -> Vec<String> {
@@ -113,7 +122,7 @@ impl<'a> Source<'a> {
     }
 
     async fn reason_of_delay(&self) -> String {
-        let statistics = self.node.topic_statistics(&self.record).await;
+        let statistics = self.delivery.topic_statistics(&self.record).await;
         format!("{:?}", statistics.subscriptions[&FIRING_STATUS])
     }
 
@@ -133,9 +142,9 @@ async fn ticks_are_never_early_and_the_last_one_completes_the_schedule() {
     schedule.deletes_after_completion = true;
     group.put("deleted", &schedule).await;
     for tick_ms in ticks {
-        let fired = group.node.tick_statistics().fired;
+        let fired = group.delivery.tick_statistics().fired;
         group.sleep_until(tick_ms - 1).await;
-        assert_eq!(group.node.tick_statistics().fired, fired);
+        assert_eq!(group.delivery.tick_statistics().fired, fired);
         group.sleep_until(tick_ms + 1_500).await;
         assert_eq!(group.drain().await, [tick_ms; 2].map(utc_text));
     }
@@ -202,7 +211,7 @@ async fn a_full_tenant_gets_its_ticks_once_it_consumes_although_schedules_fill_i
     group.put_many(8, &group.once(at_ms)).await;
     fixture.set_limit(BOB, Limit::StoredBytes, Some(200)).await;
     sleep(Duration::from_secs(10)).await;
-    assert_eq!(group.node.tick_statistics().fired, 0);
+    assert_eq!(group.delivery.tick_statistics().fired, 0);
     assert_eq!(fixture.metric(LATENESS).await, 0.0);
     assert!(
         group
@@ -232,7 +241,7 @@ async fn unreadable_definitions_are_postponed_and_block_no_other() {
     let next = group.timer("0").await.unwrap().next.unwrap();
     assert!(next.at_ms == at_ms - 1 && next.due_ms > at_ms, "{next:?}");
     assert!(group.reason_of_delay().await.contains("cannot be read"));
-    assert!(group.node.tick_statistics().postponed >= 400);
+    assert!(group.delivery.tick_statistics().postponed >= 400);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -241,7 +250,7 @@ async fn a_later_tick_of_another_tenant_overtakes_a_burst() {
     let fixture = Fixture::start().await;
     let busy = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
     let quiet = Source::create(&fixture, BOB, SourceKind::ScheduleGroup).await;
-    let (node, at_ms) = (busy.node, busy.in_seconds(5));
+    let (delivery, at_ms) = (busy.delivery, busy.in_seconds(5));
     busy.put_many(BURST, &busy.once(at_ms)).await;
     quiet
         .put_bytes("one", at_ms + 1, quiet.once(at_ms).encode())
@@ -249,7 +258,7 @@ async fn a_later_tick_of_another_tenant_overtakes_a_burst() {
     let receive = json!({ "QueueUrl": QUEUE, "WaitTimeSeconds": 20 });
     let received = fixture.operate(BOB, "ReceiveMessage", receive).await;
     assert_eq!(received["Messages"][0]["Body"], utc_text(at_ms));
-    let statistics = node.tick_statistics();
+    let statistics = delivery.tick_statistics();
     assert!(statistics.fired < BURST as u64, "{statistics:?}");
     sleep(Duration::from_secs(3)).await;
     let counts = json!({ "QueueUrl": QUEUE, "AttributeNames": ["All"] });
@@ -302,5 +311,5 @@ async fn the_timer_of_a_rule_follows_its_changes() {
     bus.put_bytes("rule", first_ms, b"orphan".to_vec()).await;
     sleep(Duration::from_secs(2)).await;
     assert_eq!(bus.timer("rule").await, None);
-    assert_eq!(bus.node.tick_statistics().fired, 1);
+    assert_eq!(bus.delivery.tick_statistics().fired, 1);
 }

@@ -7,8 +7,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_cluster::{Clock, Node};
+use hikyaku_delivery::Delivery;
 use hikyaku_gateway::{Access, Gateway, GatewayConfig, Listener, MetricsSource};
 use hikyaku_raft::Net;
+use hikyaku_records::Records;
 use hikyaku_storage::{LogConfig, SimDisk};
 use hikyaku_test_node::{NodeBuilder, PausedClock};
 use http_body_util::{BodyExt, Full};
@@ -18,7 +20,7 @@ use rustls::ServerConfig;
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinHandle;
+use tokio::task::{JoinHandle, JoinSet};
 
 const PIPE_BYTES: usize = 64 << 10;
 
@@ -52,6 +54,9 @@ impl Default for Setup {
 /// A node with its gateway.
 pub struct TestServer {
     pub node: Arc<Node>,
+    pub records: Arc<Records>,
+    pub delivery: Arc<Delivery>,
+    _delivering: JoinSet<()>,
     pub gateway: Arc<Gateway>,
     pub stop: watch::Sender<bool>,
     pub serving: JoinHandle<()>,
@@ -97,8 +102,8 @@ impl TestServer {
             assert!(tokio::time::Instant::now() < deadline, "never ready");
             tokio::time::sleep(Duration::from_millis(1)).await;
         }
-        let shown = Arc::clone(&node);
-        let mut gateway = Gateway::new(Arc::clone(&node), setup.config, setup.access);
+        let (_, status) = watch::channel(String::new());
+        let mut gateway = Gateway::without_node(status, setup.config, setup.access);
         if let Some(tls) = setup.tls {
             gateway = gateway.with_tls(tls);
         }
@@ -107,10 +112,15 @@ impl TestServer {
         }
         let stop = watch::Sender::new(false);
         let (connect, accepted) = mpsc::unbounded_channel();
+        let records = Records::start(Arc::clone(&node));
+        let delivery = gateway.set_node(&records);
         let gateway = Arc::new(gateway);
         let serving = Arc::clone(&gateway).serve(TestConnections(accepted), stop.subscribe());
         Self {
-            node: shown,
+            node,
+            records,
+            _delivering: hikyaku_delivery::start(&delivery),
+            delivery,
             gateway,
             serving: tokio::spawn(serving),
             stop,

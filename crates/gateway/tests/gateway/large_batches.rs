@@ -100,7 +100,7 @@ async fn a_thousand_messages_take_one_request_of_each_action_and_a_hundred_units
         }
         assert!(receive(&mut client, up_to(&url, 1_000)).await.is_empty());
     }
-    let usage = server.node.meter().totals()[&TenantId::DEFAULT].quantities;
+    let usage = server.records.meter().totals()[&TenantId::DEFAULT].quantities;
     // For each queue: its creation, five batches and an empty receive.
     assert_eq!(usage.standard_units + usage.fifo_units, 2 * 502);
 }

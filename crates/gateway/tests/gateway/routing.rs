@@ -58,7 +58,7 @@ async fn statistics_of(fixture: &Fixture, bus: &str) -> BusStatistics {
         .catalogue()
         .source(SourceKind::Bus, tenant(ALICE), bus)
         .unwrap();
-    statistics::of_bus(node, &bus).await
+    statistics::of_bus(&fixture.0.delivery, &bus).await
 }
 
 async fn charge(fixture: &Fixture, owner: Signer) -> StorageCharge {
@@ -234,7 +234,7 @@ async fn each_copy_is_metered_and_counts_towards_the_storage_limit() {
         put(&fixture, &["r", "r", "x"]).await,
         ["", "LimitExceededException", ""]
     );
-    let used = fixture.0.node.meter().totals()[&tenant(ALICE)].quantities;
+    let used = fixture.0.records.meter().totals()[&tenant(ALICE)].quantities;
     assert_eq!((used.messages_sent, used.bytes_in), (2, 8));
     assert_eq!((used.deliveries, used.delivery_bytes), (3, 3_000));
     assert_eq!(fixture.drain(ALICE, "q").await.len(), 3);

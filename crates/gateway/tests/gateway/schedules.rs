@@ -6,8 +6,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hikyaku_cluster::{AuditQuery, Clock};
+use hikyaku_cluster::Clock;
 use hikyaku_metadata::Limit;
+use hikyaku_records::AuditQuery;
 use hikyaku_test_node::PausedClock;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -200,7 +201,7 @@ async fn groups_and_recurring_schedules_are_audited_without_their_input() {
     };
     let page = fixture
         .0
-        .node
+        .records
         .read_audit_log(&query, |record| record.action.starts_with("scheduler:"));
     let records = page.await.unwrap().records;
     assert!(!format!("{records:?}").contains("private"));

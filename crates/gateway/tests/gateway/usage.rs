@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{Metering, UsageQuery};
+use hikyaku_records::{Metering, UsageQuery};
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -16,7 +16,7 @@ const UNREPORTED: Duration = Duration::from_millis(1_200);
 async fn a_request_is_stored_in_the_usage_within_the_report_interval() {
     let server = TestServer::start().await;
     server.node.finalize(false).await.unwrap();
-    let metering = Metering::start(Arc::clone(&server.node));
+    let metering = Metering::start(Arc::clone(&server.records));
     let mut client = server.client().await;
     let hour = server.node.clock().wall_ms() / 3_600_000;
     let query = UsageQuery {
@@ -30,7 +30,7 @@ async fn a_request_is_stored_in_the_usage_within_the_report_interval() {
     for requests in 1..=5 {
         client.act("ListQueues", json!({})).await;
         sleep(UNREPORTED).await;
-        let rows = server.node.usage(query.clone()).await.unwrap();
+        let rows = server.records.usage(query.clone()).await.unwrap();
         let by_action = rows.iter().flat_map(|row| &row.usage.requests);
         assert_eq!(by_action.map(|(_, count)| count).sum::<u64>(), requests);
     }

@@ -7,10 +7,12 @@ use crate::credentials::reload::Reloader;
 use crate::credentials::tls::{Certificate, PairFiles, TlsError};
 use crate::error::RunError;
 use crate::shutdown::Shutdown;
-use hikyaku_cluster::{Clock, Node};
+use hikyaku_cluster::Clock;
+use hikyaku_delivery::Delivery;
 use hikyaku_gateway::{
     Gateway, GatewayConfig, GatewayLimits, MetricsSource, StartupGate, listen_tcp,
 };
+use hikyaku_records::Records;
 use rustls::ServerConfig;
 use std::net::SocketAddr;
 use std::num::{NonZeroU32, NonZeroU64};
@@ -122,10 +124,11 @@ impl ClientListener {
     }
 
     /// From now on requests are answered with this node.
-    pub(crate) fn set_node(&self, node: &Arc<Node>) {
-        self.gateway.set_node(Arc::clone(node));
+    pub(crate) fn set_node(&self, records: &Arc<Records>) -> Arc<Delivery> {
+        let (node, delivery) = (records.node(), self.gateway.set_node(records));
         let address = self.address;
         tracing::info!(node = format_args!("{:016x}", node.id()), %address, "serving");
+        delivery
     }
 
     /// Sends clients to other nodes until the port is to close. Then accepts no new connections, and answers the

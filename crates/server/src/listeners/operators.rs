@@ -7,9 +7,10 @@ use crate::error::RunError;
 use crate::listeners::clients::ClientListener;
 use futures_util::future::BoxFuture;
 use hikyaku_admin::{ActionError, AdminPort, AdminService, StartupState, StopOrder, TenantActions};
-use hikyaku_cluster::{Founding, Node};
+use hikyaku_cluster::Founding;
 use hikyaku_gateway::{Gateway, bind_tcp};
 use hikyaku_metadata::{QueueRecord, SealingKeys, TenantId};
+use hikyaku_records::Records;
 use rustls::ServerConfig;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -119,7 +120,7 @@ impl OperatorListener {
             let listener = listen(address, config.admin.listener.as_deref())
                 .map_err(|source| RunError::ListenForOperators { address, source })?;
             let gateway = clients.gateway();
-            let port = AdminPort::new(listener, token, tls, move |node| gateway.metrics_page(node))
+            let port = AdminPort::new(listener, token, tls, move || gateway.metrics_page())
                 .with_metrics_token(metrics_token);
             let startup_status = clients.startup_status();
             let service = AdminService::new(startup_state.subscribe(), startup_status, order)
@@ -147,9 +148,9 @@ impl OperatorListener {
     }
 
     /// From now on requests are answered with this node.
-    pub(crate) fn set_node(&self, node: &Arc<Node>) {
+    pub(crate) fn set_node(&self, records: &Arc<Records>) {
         self.startup_state
-            .send_replace(StartupState::Member(Arc::clone(node)));
+            .send_replace(StartupState::Member(Arc::clone(records)));
     }
 
     /// From now on an operator may found the cluster.

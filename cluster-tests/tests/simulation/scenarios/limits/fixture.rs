@@ -9,6 +9,7 @@ use futures_util::future::{LocalBoxFuture, join_all};
 use hikyaku_cluster::Node;
 use hikyaku_metadata::{GroupKey, TenantId};
 use hikyaku_queue::PartitionId;
+use hikyaku_records::Records;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::sync::Barrier;
@@ -145,6 +146,10 @@ impl Fixture {
     /// The nodes that run, and the router.
     pub fn nodes(&self) -> impl Iterator<Item = Arc<Node>> {
         self.machines.iter().filter_map(|machine| machine.node())
+    }
+
+    pub fn records(&self) -> impl Iterator<Item = Arc<Records>> {
+        self.machines.iter().filter_map(|machine| machine.records())
     }
 
     pub fn random_below(&self, bound: usize) -> usize {

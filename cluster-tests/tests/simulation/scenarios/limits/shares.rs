@@ -130,8 +130,8 @@ async fn fan_out(fixture: &Fixture, meanwhile: impl Future<Output = ()>) {
         "a fan-out beside other tenants waited for no turn"
     );
     let totals = fixture
-        .nodes()
-        .filter_map(|node| node.meter().totals().remove(&tenant.id));
+        .records()
+        .filter_map(|records| records.meter().totals().remove(&tenant.id));
     let metered: u64 = totals.map(|totals| totals.quantities.deliveries).sum();
     assert_eq!(
         metered,

@@ -8,6 +8,7 @@ use hikyaku_metadata::{SetTenantState, SourceKind, TenantState};
 use hikyaku_queue::{PutTimer, Tick, TimerCondition};
 use hikyaku_scheduler::schedule::Schedule;
 use hikyaku_scheduler::target::Target;
+use hikyaku_test_node::delivery_of;
 use serde_json::json;
 use tokio::time::sleep;
 
@@ -67,6 +68,7 @@ async fn create_schedules(fixture: &Fixture, tenant: &Tenant<'_>, delay_ms: u64)
         .source_for_write(SourceKind::ScheduleGroup, tenant.id, "default")
         .await;
     let group = group.expect("the tenant is active");
+    let delivery = delivery_of(&fixture.node);
     let start_ms = node.clock().wall_ms() + delay_ms;
     join_all((0..SCHEDULES).map(async |number| {
         let schedule = Schedule {
@@ -90,7 +92,9 @@ async fn create_schedules(fixture: &Fixture, tenant: &Tenant<'_>, delay_ms: u64)
             last_tick_ms: None,
         };
         assert_eq!(
-            node.put_timer(&group, put, schedule.encode().into()).await,
+            delivery
+                .put_timer(&group, put, schedule.encode().into())
+                .await,
             Ok(Ok(()))
         );
     }))
@@ -103,8 +107,7 @@ async fn unfired(fixture: &Fixture, tenant: &Tenant<'_>) -> anyhow::Result<usize
         .catalogue()
         .source(SourceKind::ScheduleGroup, tenant.id, "default");
     let group = group.expect("it was created through this node");
-    Ok(fixture
-        .node
+    Ok(delivery_of(&fixture.node)
         .list_timers(&group, "", None, None, 100)
         .await?
         .timers

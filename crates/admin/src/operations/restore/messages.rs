@@ -1,9 +1,9 @@
 //! Restores the messages of queues and the entries of journals.
 
 use futures_util::{StreamExt, TryStreamExt, stream};
-use hikyaku_cluster::{
-    AuditRule, CallError, Incoming, IncomingKind, JournalError, JournalSource, Node,
-    RestoreMessagesError, RestoredEntry, SuppliedKeys,
+use hikyaku_cluster::{CallError, Node, SuppliedKeys};
+use hikyaku_delivery::restore::{
+    Incoming, IncomingKind, RestoreMessagesError, check_messages, restore_messages,
 };
 use hikyaku_metadata::{QueueRecord, QueueRole, RecordChange, Update};
 use hikyaku_proto::admin as wire;
@@ -12,6 +12,8 @@ use hikyaku_queue::{
     Item, MessageState, Name, PartitionId, Priority, Purpose, PutTimer, QueueId, SubscriptionId,
     Tick, TimerCondition,
 };
+use hikyaku_records::Records;
+use hikyaku_records::{AuditRule, JournalError, JournalSource, RestoredEntry};
 use tonic::Status;
 
 use super::records::decode;
@@ -38,7 +40,8 @@ pub(crate) async fn restore(
     call.audit.begin(AuditRule::Buffered).await?;
     node.read_barrier().await.map_err(unavailable)?;
     let keys = supplied_keys(&node, &request.key_owners).await?;
-    let batches = stream::iter(request.batches).map(|it| restore_batch(&node, it, &keys));
+    let records = call.service.records()?;
+    let batches = stream::iter(request.batches).map(|batch| restore_batch(&records, batch, &keys));
     let mut progress: Vec<_> = batches.buffered(CONCURRENT_QUEUES).try_collect().await?;
     for check in request.checks {
         progress.push(check_batch(&node, check, &keys).await?);
@@ -71,7 +74,13 @@ async fn check_batch(
         return Err(invalid());
     };
     let skips_unreadable = batch.skips_unreadable;
-    let checked = node.check_messages(&queue, incoming(&queue, batch)?, keys, skips_unreadable);
+    let checked = check_messages(
+        node,
+        &queue,
+        incoming(&queue, batch)?,
+        keys,
+        skips_unreadable,
+    );
     Ok(wire::RestoredProgress {
         unreadable: checked.await.map_err(|error| failure(&queue, error))?,
         ..Default::default()
@@ -79,7 +88,7 @@ async fn check_batch(
 }
 
 async fn restore_batch(
-    node: &Node,
+    records: &Records,
     batch: wire::RestoredBatch,
     keys: &SuppliedKeys,
 ) -> Result<wire::RestoredProgress, Status> {
@@ -88,8 +97,9 @@ async fn restore_batch(
     }
     let mut progress = wire::RestoredProgress::default();
     if !batch.journal.is_empty() {
-        return restore_journal(node, batch).await.map(|()| progress);
+        return restore_journal(records, batch).await.map(|()| progress);
     }
+    let node = records.node();
     let queue = node.catalogue().get(QueueId(batch.queue));
     let queue = queue
         .ok_or_else(|| Status::failed_precondition("a queue was deleted during its restore"))?;
@@ -108,7 +118,13 @@ async fn restore_batch(
         return Ok(progress);
     }
     let skips_unreadable = batch.skips_unreadable;
-    let restored = node.restore_messages(&queue, incoming(&queue, batch)?, keys, skips_unreadable);
+    let restored = restore_messages(
+        node,
+        &queue,
+        incoming(&queue, batch)?,
+        keys,
+        skips_unreadable,
+    );
     progress.unreadable = restored.await.map_err(|error| failure(&queue, error))?;
     Ok(progress)
 }
@@ -151,7 +167,7 @@ fn failure(queue: &QueueRecord, error: RestoreMessagesError) -> Status {
     }
 }
 
-async fn restore_journal(node: &Node, batch: wire::RestoredBatch) -> Result<(), Status> {
+async fn restore_journal(records: &Records, batch: wire::RestoredBatch) -> Result<(), Status> {
     let cluster = <[u8; 16]>::try_from(&batch.cluster_id[..]).map_err(|_| invalid())?;
     let entries = batch.messages.iter().zip(batch.bodies);
     let entries = entries.map(|(message, body)| RestoredEntry::of_stored(name(message.name), body));
@@ -160,7 +176,7 @@ async fn restore_journal(node: &Node, batch: wire::RestoredBatch) -> Result<(), 
         cluster: u128::from_be_bytes(cluster),
         journal: batch.journal,
     };
-    let restored = node.restore_journal(source, entries).await;
+    let restored = records.restore_journal(source, entries).await;
     restored.map_err(|error| match error {
         JournalError::Unavailable => Status::unavailable(error.to_string()),
         JournalError::NotFinalized | JournalError::Undecodable => {

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 
 use futures_util::future::try_join_all;
-use hikyaku_cluster::{AuditRule, ControlUnavailable, KeyError, Node};
+use hikyaku_cluster::{ControlUnavailable, KeyError, Node};
 use hikyaku_events::stored_target::StoredTarget;
 use hikyaku_metadata::{
     AddCertificate, CreateToken, Feature, FinishRestore, FormatLevel, IamRoleRecord, IssuerRecord,
@@ -13,6 +13,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
+use hikyaku_records::AuditRule;
 use std::sync::Arc;
 use tonic::Status;
 

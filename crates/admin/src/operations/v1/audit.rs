@@ -2,7 +2,7 @@
 
 use hikyaku_admin_api::v1::{self, time};
 use hikyaku_admin_api::{OPERATION_NAMES, Permission};
-use hikyaku_cluster::{AUDIT_OK, AuditQuery, AuditReadError, AuditRecord, JournalError};
+use hikyaku_records::{AUDIT_OK, AuditQuery, AuditReadError, AuditRecord, JournalError};
 use hikyaku_sns::action::Action as SnsAction;
 use hikyaku_sns::redaction;
 use tonic::Status;
@@ -40,7 +40,8 @@ pub(crate) async fn list(
     if from_ms.zip(to_ms).is_some_and(|(from, to)| from > to) {
         return Err(invalid("from", "must not be later than `to`"));
     }
-    let node = &call.service.node()?;
+    let records = &call.service.records()?;
+    let node = records.node();
     let tenant = call.tenant_filter(node, request.tenant.as_deref()).await?;
     let tenant = tenant.map(|it| it.to_string());
     let from_ms = from_ms.unwrap_or_else(|| match (to_ms, cursor) {
@@ -68,9 +69,9 @@ pub(crate) async fn list(
             && (request.actor.is_none()
                 || request.actor == record.actor.name && !is_foreign(record))
     };
-    let page = node.read_audit_log(&query, is_wanted).await;
+    let page = records.read_audit_log(&query, is_wanted).await;
     let mut page = page.map_err(not_read)?;
-    node.omit_erased_labels(&mut page.records).await;
+    records.omit_erased_labels(&mut page.records).await;
     if !call.caller.role.grants(Permission::ManageQueues) {
         let records = page.records.iter_mut();
         for id in records.filter_map(|record| record.details.get_mut("subscription")) {

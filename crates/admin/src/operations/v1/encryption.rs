@@ -4,8 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hikyaku_admin_api::v1::{self, time};
-use hikyaku_cluster::{AuditRule, ChangeKeysError, KeyError, Node};
+use hikyaku_cluster::{ChangeKeysError, KeyError, Node};
 use hikyaku_metadata::{Change, SealingKeys, TenantId, Wrapper};
+use hikyaku_records::AuditRule;
 use tokio::time::Instant;
 use tonic::Status;
 

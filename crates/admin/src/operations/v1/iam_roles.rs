@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hikyaku_admin_api::v1::{self, time};
-use hikyaku_cluster::{AuditRule, Node};
+use hikyaku_cluster::Node;
 use hikyaku_metadata::{
     Change, IamRoleKey, IamRoleRecord, IamRoleSettings, IdentityChange, Resource,
 };
+use hikyaku_records::AuditRule;
 use serde_json::json;
 use tonic::Status;
 

@@ -7,12 +7,13 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
 use hikyaku_admin_api::Permission;
 use hikyaku_admin_api::v1::{self, time};
-use hikyaku_cluster::{AuditRule, Node};
+use hikyaku_cluster::Node;
 use hikyaku_identity::KeySet;
 use hikyaku_metadata::{
     Change, Feature, IdentityChange, IdentityError, IssuerRecord, IssuerSettings, KeySource,
     Precondition, Resource,
 };
+use hikyaku_records::AuditRule;
 use hikyaku_sns::redaction::MASK;
 use serde_json::json;
 use sha2::{Digest, Sha256};

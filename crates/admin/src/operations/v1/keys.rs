@@ -3,12 +3,13 @@
 use std::sync::Arc;
 
 use hikyaku_admin_api::v1::{self, time};
-use hikyaku_cluster::{AuditRule, Node};
+use hikyaku_cluster::Node;
 use hikyaku_metadata::{
     AccessKeyRecord, AccessKeyState, Change, ChangeAccessKey, ChangeError, CreateAccessKey,
     CreateAccessKeyError, CreateRestrictedKey, IDEMPOTENCY_WINDOW_MS, IdempotencyKey,
     KeyRestrictions, Resource, RestrictAccessKey, SealingKeys, TenantId, TenantRecord,
 };
+use hikyaku_records::AuditRule;
 use tonic::Status;
 
 use super::key_policy;

@@ -1,8 +1,8 @@
 //! Operations on plans.
 
 use hikyaku_admin_api::v1;
-use hikyaku_cluster::AuditRule;
 use hikyaku_metadata::{Change, PlanRecord, Resource, SetPlan, UpdatePlan};
+use hikyaku_records::AuditRule;
 use tonic::Status;
 
 use super::limits;

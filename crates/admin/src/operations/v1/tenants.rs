@@ -1,13 +1,14 @@
 //! Operations on tenants.
 
 use hikyaku_admin_api::v1::{self, time};
-use hikyaku_cluster::{AuditRule, Node};
+use hikyaku_cluster::Node;
 use hikyaku_metadata::{
     Change, ChangeError, CreateTenant, CreateTenantError, DEFAULT_TENANT_NAME, EraseLabels,
     ProvisionTenant, Resource, SetTenantState, SetTenantStateError, SettingsPatch, TenantId,
     TenantRecord, TenantSettings, TenantState, UpdateTenant, UpdateTenantError, is_label_key,
     is_label_value,
 };
+use hikyaku_records::AuditRule;
 use tonic::Status;
 
 use super::{erasure, limits};

@@ -2,8 +2,8 @@
 
 use hikyaku_admin_api::Role;
 use hikyaku_admin_api::v1::{self, time};
-use hikyaku_cluster::AuditRule;
 use hikyaku_metadata::{Change, CreateToken, DeleteToken, Resource, TokenRecord, TokenRole};
+use hikyaku_records::AuditRule;
 use tonic::Status;
 
 use crate::caller::Credential;

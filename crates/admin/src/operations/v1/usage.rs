@@ -4,8 +4,10 @@ use std::ops::Range;
 
 use hikyaku_admin_api::Permission;
 use hikyaku_admin_api::v1::{self, Granularity, time};
-use hikyaku_cluster::{HOUR_MS, JournalError, Node, UsageError, UsageKey, UsageQuery, UsageRow};
+use hikyaku_cluster::Node;
 use hikyaku_metadata::{PlanHistory, QueueRole, TenantId};
+use hikyaku_records::Records;
+use hikyaku_records::{HOUR_MS, JournalError, UsageError, UsageKey, UsageQuery, UsageRow};
 use hikyaku_sns::redaction::redacted_subscription;
 use tonic::Status;
 
@@ -33,7 +35,8 @@ pub(crate) async fn list(
     let size = page_size(request.limit)?;
     let cursor = request.cursor.as_deref().map(Cursor::parse);
     let cursor = cursor.map(|it| it.ok_or_else(invalid_cursor)).transpose()?;
-    let node = &call.service.node()?;
+    let records = &call.service.records()?;
+    let node = records.node();
     let hours = hours(&request, cursor.as_ref(), node.clock().wall_ms())?;
     let by_queue = request.by_queue.unwrap_or(false);
     let is_redacted = !call.caller.role.grants(Permission::ManageQueues);
@@ -55,8 +58,8 @@ pub(crate) async fn list(
     };
     // For the current labels and plans.
     node.read_barrier().await.map_err(unavailable)?;
-    check_tenant(node, &query).await?;
-    let mut rows = node.usage(query).await.map_err(failed)?;
+    check_tenant(records, &query).await?;
+    let mut rows = records.usage(query).await.map_err(failed)?;
     if is_redacted {
         rows.iter_mut().for_each(|row| redact(&mut row.key));
     }
@@ -100,8 +103,8 @@ fn without_month(mut request: v1::ListUsage) -> Result<v1::ListUsage, Status> {
 }
 
 /// Rejects a mistyped id, which would get an empty invoice. A tenant of the configuration is known only by its queues or usage.
-async fn check_tenant(node: &Node, query: &UsageQuery) -> Result<(), Status> {
-    let catalogue = node.catalogue();
+async fn check_tenant(records: &Records, query: &UsageQuery) -> Result<(), Status> {
+    let catalogue = records.node().catalogue();
     let is_unknown = |tenant: &TenantId| {
         catalogue.tenant(*tenant).is_none() && !catalogue.tenant_ids().contains(tenant)
     };
@@ -115,7 +118,7 @@ async fn check_tenant(node: &Node, query: &UsageQuery) -> Result<(), Status> {
         limit: 1,
         ..query.clone()
     };
-    match node.usage(ever).await.map_err(failed)?.is_empty() {
+    match records.usage(ever).await.map_err(failed)?.is_empty() {
         true => Err(no_such_tenant(&tenant.to_string())),
         false => Ok(()),
     }

@@ -148,7 +148,8 @@ impl Node {
         Ok(total)
     }
 
-    pub(super) fn request(
+    /// A command for a queue, under the version of its descriptor.
+    pub fn request(
         &self,
         queue: &QueueRecord,
         partition: PartitionId,
@@ -164,7 +165,8 @@ impl Node {
 /// The error of a node that does not know its cluster yet.
 const UNFOUNDED: CallError = CallError::Unavailable { no_effect: true };
 
-pub(super) fn unexpected(reply: &Reply) -> CallError {
+/// Logs a reply that does not fit its command, and returns the error for the caller.
+pub fn unexpected(reply: &Reply) -> CallError {
     tracing::error!(?reply, "unexpected reply from a partition");
     CallError::Unavailable { no_effect: false }
 }

@@ -50,7 +50,7 @@ impl LeaderTask {
             | Operation::Redirect(_)
             | Operation::Abandon { .. }
             | Operation::Discard { .. }
-            | Operation::Replay(_) => self.relay.notify_one(),
+            | Operation::Replay(_) => self.wakeups.outboxes(self.partition).notify_one(),
             Operation::AskEmpty => {
                 self.advancing.remove(&queue);
             }

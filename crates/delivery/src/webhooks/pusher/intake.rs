@@ -151,7 +151,7 @@ impl Pusher {
         };
         let batch = self.rate().map_or(BATCH, batch_at);
         let batch = batch.min(REQUESTS_MAX - self.requests());
-        let budget = &self.topics.webhook_budget;
+        let budget = &self.delivery.webhook_budget;
         let additional = std::iter::from_fn(|| budget.try_acquire(self.claim(true), bytes));
         let permit = |slot| {
             self.in_progress.send_modify(|count| *count += 1);
@@ -169,7 +169,7 @@ impl Pusher {
 
     /// An additional request becomes a first one when the others have ended.
     async fn acquire(&self, bytes: usize) -> Slot {
-        let budget = &self.topics.webhook_budget;
+        let budget = &self.delivery.webhook_budget;
         tokio::select! {
             biased;
             () = self.wait_for_fewer_requests_than(1) => {}

@@ -1,10 +1,10 @@
 //! Audits the EventBridge actions that change a bus or a rule. Patterns and inputs may hold secrets, and are omitted.
 
-use hikyaku_cluster::{AuditRule, AuditTrail};
 use hikyaku_events::action::Action;
 use hikyaku_events::error::EventsError;
 use hikyaku_events::request::{Operation, Request};
 use hikyaku_events::target::Target;
+use hikyaku_records::{AuditRule, AuditTrail};
 
 use super::actions;
 use super::call::Call;
@@ -39,7 +39,7 @@ pub(super) fn rule(action: Action) -> Option<AuditRule> {
 /// Records a request that could not be parsed.
 pub(super) fn malformed(call: &Call<'_>, error: &EventsError) {
     if rule(call.action).is_some() {
-        trail(call, call.action.label()).finish_now(call.node, error.code.shape().name);
+        trail(call, call.action.label()).finish_now(call.records(), error.code.shape().name);
     }
 }
 
@@ -47,7 +47,7 @@ pub(super) fn malformed(call: &Call<'_>, error: &EventsError) {
 pub(super) async fn denied(request: &Request, call: &Call<'_>, error: &EventsError) {
     if rule(call.action).is_some() {
         described(request, call)
-            .finish(call.node, error.code.shape().name)
+            .finish(call.records(), error.code.shape().name)
             .await;
     }
 }
@@ -57,7 +57,7 @@ pub(super) async fn run(request: Request, call: &Call<'_>) -> Result<Vec<u8>, Ev
     let audit = rule(call.action).map(|rule| (described(&request, call), rule));
     let action = actions::run(request.operation, call);
     match audit {
-        Some((trail, rule)) => audited(call.node, trail, rule, action).await,
+        Some((trail, rule)) => audited(call.records(), trail, rule, action).await,
         None => action.await,
     }
 }

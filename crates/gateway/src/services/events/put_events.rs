@@ -6,7 +6,8 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use hikyaku_cluster::{CallError, PublishError, draw_uuids};
+use hikyaku_cluster::{CallError, draw_uuids};
+use hikyaku_delivery::PublishError;
 use hikyaku_delivery::routing::{self, Origin, Routed, Routing, RoutingError};
 use hikyaku_events::arn::DEFAULT_BUS;
 use hikyaku_events::error::EventsError;
@@ -92,7 +93,7 @@ async fn put(
             Err(rejection) => submission.outcome = Some(Err(rejection)),
         }
     }
-    let config = &call.topics.config;
+    let config = &call.delivery.config;
     for (submissions, events, bodies) in routing::commands(admitted) {
         let emit = Emit {
             events,
@@ -101,7 +102,7 @@ async fn put(
         };
         let partition = call.node.partition_for(bus, None);
         let results = call
-            .node
+            .delivery
             .emit(bus, partition, (emit, bodies), config.await_delivery)
             .await;
         for (position, submission) in submissions.into_iter().enumerate() {
@@ -183,7 +184,7 @@ impl<'a> Submission<'a> {
             base_url: call.base_url,
             trace_header: trace_header.filter(|header| first_forbidden(header).is_none()),
         };
-        let routing = Routing::new(call.node, call.topics, bus).in_turn(call.turn);
+        let routing = Routing::new(call.node, call.delivery, bus).in_turn(call.turn);
         let routed = routing.event(&self.json, origin).await?;
         call.tally.add_cost(routed.cost);
         if routed.has_unresolved_target && !is_current {
@@ -209,7 +210,7 @@ impl<'a> Submission<'a> {
             return;
         }
         let total = call
-            .topics
+            .delivery
             .events_without_bus
             .fetch_add(1, Ordering::Relaxed)
             + 1;

@@ -1,7 +1,7 @@
 //! Audits the changes of groups and of recurring schedules. One-time schedules come by the million, like messages, and
 //! would push all other records out of the log.
 
-use hikyaku_cluster::{AuditRule, AuditTrail};
+use hikyaku_records::{AuditRule, AuditTrail};
 use hikyaku_scheduler::action::Action;
 use hikyaku_scheduler::error::SchedulerError;
 use hikyaku_scheduler::invocation::Invocation;
@@ -31,7 +31,7 @@ fn rule(action: Action) -> Option<AuditRule> {
 /// Records a request that could not be parsed.
 pub(super) fn malformed(call: &Call<'_>, error: &SchedulerError) {
     if rule(call.action).is_some() {
-        trail(call, call.action.label()).finish_now(call.node, error.code.shape().name);
+        trail(call, call.action.label()).finish_now(call.records(), error.code.shape().name);
     }
 }
 
@@ -39,7 +39,7 @@ pub(super) fn malformed(call: &Call<'_>, error: &SchedulerError) {
 pub(super) async fn denied(request: &Request, call: &Call<'_>, error: &SchedulerError) {
     if rule(call.action).is_some() {
         described(request, call)
-            .finish(call.node, error.code.shape().name)
+            .finish(call.records(), error.code.shape().name)
             .await;
     }
 }

@@ -1,7 +1,8 @@
 //! `ListSchedules`, sorted by group and then by name. The key of a page is `GROUP/NAME`.
 
 use hikyaku_aws::page::Page;
-use hikyaku_cluster::{BYTES_PER_COST, CallError, StoredTimer};
+use hikyaku_cluster::{BYTES_PER_COST, CallError};
+use hikyaku_delivery::StoredTimer;
 use hikyaku_metadata::SourceKind;
 use hikyaku_scheduler::error::SchedulerError;
 use hikyaku_scheduler::response;
@@ -36,7 +37,8 @@ pub(super) async fn run(
         while entries.len() <= page.limit {
             let wanted = (page.limit + 1 - entries.len()) as u32;
             call.tally.add_cost(group.descriptor.spread.len());
-            let list = match node
+            let list = match call
+                .delivery
                 .list_timers(&group, prefix, after.as_deref(), is_enabled, wanted)
                 .await
             {

@@ -69,7 +69,7 @@ impl Service for Scheduler {
         Box::pin(async move {
             match audit::trail_of(&request, call).await? {
                 Some((trail, rule)) => {
-                    audited(call.node, trail, rule, execute(request, None, call)).await
+                    audited(call.records(), trail, rule, execute(request, None, call)).await
                 }
                 None => execute(request, None, call).await,
             }

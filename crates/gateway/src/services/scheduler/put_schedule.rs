@@ -39,7 +39,7 @@ pub(super) async fn run(
     let group = call.group_for_write(&arn.group).await?;
     for _ in 0..ATTEMPTS {
         // By this node's own clock, if that is wrong, the schedule would skip ticks or fire past ones.
-        let found = call.node.timer_with_time(&group, &arn.name).await;
+        let found = call.delivery.timer_with_time(&group, &arn.name).await;
         let (stored, now_ms) = found.map_err(of_call)?;
         (schedule.created_ms, schedule.modified_ms) = (now_ms, now_ms);
         schedule.check_dates()?;
@@ -72,7 +72,10 @@ pub(super) async fn run(
         };
         let previous_bytes = previous.map_or(0, |timer| timer.size_bytes);
         admit_growth(call, put.size_bytes.saturating_sub(previous_bytes)).await?;
-        let stored = call.node.put_timer(&group, put, definition.into()).await;
+        let stored = call
+            .delivery
+            .put_timer(&group, put, definition.into())
+            .await;
         match stored.map_err(of_call)? {
             Ok(()) => return Ok(json!({"ScheduleArn": arn.to_string()})),
             Err(TimerError::Exists) => return Err(exists(&arn.name)),

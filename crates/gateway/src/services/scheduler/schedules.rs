@@ -1,6 +1,6 @@
 //! Reads and deletes one schedule, which is the timer with its name in its group.
 
-use hikyaku_cluster::StoredTimer;
+use hikyaku_delivery::StoredTimer;
 use hikyaku_queue::{Timer, TimerCondition};
 use hikyaku_scheduler::arn::ScheduleArn;
 use hikyaku_scheduler::error::SchedulerError;
@@ -16,7 +16,7 @@ pub(super) async fn find(
     name: &str,
 ) -> Result<Option<StoredTimer>, SchedulerError> {
     match &call.granted {
-        Some(group) => call.node.timer(group, name).await.map_err(of_call),
+        Some(group) => call.delivery.timer(group, name).await.map_err(of_call),
         None => Ok(None),
     }
 }
@@ -35,7 +35,9 @@ pub(super) async fn get(call: &Call<'_>, arn: &ScheduleArn) -> Result<Value, Sch
 pub(super) async fn delete(call: &Call<'_>, name: &str) -> Result<Value, SchedulerError> {
     let missing = || SchedulerError::no_schedule(name);
     let group = call.granted.as_ref().ok_or_else(missing)?;
-    let deleted = call.node.delete_timer(group, name, TimerCondition::Present);
+    let deleted = call
+        .delivery
+        .delete_timer(group, name, TimerCondition::Present);
     deleted.await.map_err(of_call)?.map_err(|_| missing())?;
     Ok(json!({}))
 }

@@ -1,7 +1,7 @@
 //! Audits the SNS actions that change a topic or a subscription. Publishes and reads are never audited.
 
-use hikyaku_cluster::{AuditRecord, AuditRule, AuditTrail};
 use hikyaku_metadata::SubscriptionState;
+use hikyaku_records::{AuditRecord, AuditRule, AuditTrail};
 use hikyaku_sns::action::Action;
 use hikyaku_sns::error::SnsError;
 use hikyaku_sns::redaction::redacted;
@@ -39,7 +39,7 @@ pub(super) fn rule(action: Action) -> Option<AuditRule> {
 /// Records a request that could not be parsed.
 pub(super) fn malformed(call: &Call<'_>, error: &SnsError) {
     if rule(call.action).is_some() {
-        trail(call, call.action.label()).finish_now(call.node, error.code.shape().name);
+        trail(call, call.action.label()).finish_now(call.records(), error.code.shape().name);
     }
 }
 
@@ -47,7 +47,7 @@ pub(super) fn malformed(call: &Call<'_>, error: &SnsError) {
 pub(super) async fn denied(request: &Request<'_>, call: &Call<'_>, error: &SnsError) {
     if rule(call.action).is_some() {
         described(request, call)
-            .finish(call.node, error.code.shape().name)
+            .finish(call.records(), error.code.shape().name)
             .await;
     }
 }
@@ -80,7 +80,7 @@ pub(super) async fn run(request: Request<'_>, call: &Call<'_>) -> Result<Vec<u8>
         return actions::run(request, call).await;
     };
     let trail = described(&request, call);
-    audited(node, trail, rule, actions::run(request, call)).await
+    audited(call.records(), trail, rule, actions::run(request, call)).await
 }
 
 fn described(request: &Request<'_>, call: &Call<'_>) -> AuditTrail {

@@ -32,7 +32,7 @@ pub(super) async fn authorise(
             let tenant = TenantId::parse_unreserved(arn.account.as_str()).ok();
             let topic = match tenant {
                 Some(tenant) if is_publish && tenant == call.tenant.id => call
-                    .node
+                    .delivery
                     .find_topic(tenant, &arn.name)
                     .await
                     .map_err(|_| unavailable())?,

@@ -64,8 +64,6 @@ impl Call<'_> {
 
     /// The signer for the envelopes of this request.
     pub(super) async fn signer(&self, uses_sha256: bool) -> Result<EnvelopeSigner, AwsError> {
-        self.topics
-            .signer(self.node, self.base_url, uses_sha256)
-            .await
+        self.delivery.signer(self.base_url, uses_sha256).await
     }
 }

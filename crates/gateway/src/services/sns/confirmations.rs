@@ -32,7 +32,7 @@ pub(super) async fn change(
         };
         let (key, revision) = (record.key, record.revision);
         let changed = call
-            .node
+            .delivery
             .change_topic(
                 key.topic,
                 ChangeSubscription {
@@ -85,7 +85,7 @@ pub(super) async fn send_token(
     let topic_arn = subscription.topic.to_string();
     let named = NamedQueue::subscribed(topic, record);
     let queue = match &named {
-        Some(named) => call.topics.queues.resolve(node, named, &topic_arn).ok(),
+        Some(named) => call.delivery.queues.resolve(node, named, &topic_arn).ok(),
         None => Some(node.catalogue().buffer_of(record).ok_or_else(unavailable)?),
     };
     let Some(queue) = queue else {
@@ -107,7 +107,7 @@ pub(super) async fn send_token(
     let signer = call
         .signer(attributes_of(topic).signs_with_sha256())
         .await?;
-    let slots = &call.topics.signing_slots;
+    let slots = &call.delivery.signing_slots;
     let envelope = slots
         .run_once(node, call.tenant.id, || confirmation.envelope(&signer))
         .await;

@@ -9,7 +9,8 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use hikyaku_aws::error::AwsError;
-use hikyaku_cluster::{PublishError, draw_uuids};
+use hikyaku_cluster::draw_uuids;
+use hikyaku_delivery::PublishError;
 use hikyaku_delivery::costs::{
     BYTES_PER_COPY, QUICK_TESTS, SIGNED_COST, SUBSCRIPTIONS_PER_COST, TESTS_MAX, TESTS_PER_COST,
 };
@@ -139,7 +140,7 @@ async fn publish_to(
     messages: &[&Message<'_>],
     call: &Call<'_>,
 ) -> Result<Vec<Sent>, SnsError> {
-    let (node, topics, topic_arn) = (call.node, call.topics, arn.to_string());
+    let (topics, topic_arn) = (call.delivery, arn.to_string());
     let mut is_paced = false;
     for is_current in [false, true] {
         if is_current {
@@ -164,7 +165,8 @@ async fn publish_to(
             backlog_max: topics.config.backlog_messages,
             is_current,
         };
-        match node
+        match call
+            .delivery
             .publish(
                 &plan.topic,
                 partition,
@@ -195,7 +197,7 @@ async fn publish_to(
 
 /// The plan of the call's topic. A new one parses every filter, which can take long.
 async fn plan(call: &Call<'_>) -> Result<Arc<Plan>, SnsError> {
-    let (node, topics, topic) = (call.node, call.topics, call.topic()?.descriptor.id);
+    let (node, topics, topic) = (call.node, call.delivery, call.topic()?.descriptor.id);
     if let Some(plan) = topics.plans.cached(node.catalogue(), topic) {
         return Ok(plan);
     }
@@ -233,7 +235,7 @@ async fn match_subscriptions(
             "Message too long for the topic's filter policies: {tests} comparisons may be needed, and the limit is {TESTS_MAX}"
         )));
     }
-    let (node, topics, subscriptions) = (call.node, call.topics, &plan.subscriptions);
+    let (node, topics, subscriptions) = (call.node, call.delivery, &plan.subscriptions);
     let deliveries = subscriptions.len() * messages.len();
     let fan_out = if tests > QUICK_TESTS || deliveries > QUICK_DELIVERIES {
         call.turn.lapse();
@@ -296,7 +298,7 @@ async fn encode(
         };
         (head, Bytes::from(publication.encode()))
     };
-    let slots = &call.topics.signing_slots;
+    let slots = &call.delivery.signing_slots;
     let encoded = match needs_signer {
         true => Box::pin(slots.run(call.node, call.tenant.id, messages.len(), encode_one)).await,
         false => (0..messages.len()).map(encode_one).collect(),

@@ -84,7 +84,7 @@ pub(crate) async fn status(
     if record.state != SubscriptionState::Confirmed {
         return Ok(Some("Pending"));
     }
-    let status = call.node.replay_status(call.topic()?, &order).await;
+    let status = call.delivery.replay_status(call.topic()?, &order).await;
     Ok(Some(match status.map_err(of_call)?.state {
         ReplayState::Running => IN_PROGRESS,
         ReplayState::Completed => "Completed",

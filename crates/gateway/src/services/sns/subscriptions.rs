@@ -74,7 +74,7 @@ async fn new_record(
             .ok_or_else(|| SnsError::invalid("Endpoint"))?;
         let weight = call.node.catalogue().limits_of(call.tenant.id).weight();
         if call
-            .topics
+            .delivery
             .client
             .is_internal(&url, call.tenant.id, weight)
             .await
@@ -156,7 +156,7 @@ async fn find_or_add(
             record: new.clone(),
             queue_limit: call.limits.tenant_queues.map(|it| it.get().into()),
         };
-        let added = call.node.change_topic(new.key.topic, command).await;
+        let added = call.delivery.change_topic(new.key.topic, command).await;
         if !is_conflict(&added) {
             return added.map(|()| new).map_err(|error| of_change(call, error));
         }

@@ -68,7 +68,7 @@ pub(crate) async fn create(
             return Ok(arn);
         }
         check_restrictions(given.get("Policy"), None)?;
-        let created = call.node.create_topic(command.clone()).await;
+        let created = call.delivery.create_topic(command.clone()).await;
         if !is_conflict(&created) {
             return created.map(|_| arn).map_err(|error| of_change(call, error));
         }
@@ -172,7 +172,7 @@ async fn update(
             revision: depends_on_record.then_some(record.revision),
             attributes: to_metadata(&attributes),
         };
-        let changed = call.node.update_topic(command).await;
+        let changed = call.delivery.update_topic(command).await;
         if !is_conflict(&changed) {
             return changed.map_err(|error| of_change(call, error));
         }

@@ -3,7 +3,7 @@
 use std::future::Future;
 
 use hikyaku_aws::protocol::ServiceError;
-use hikyaku_cluster::{AUDIT_OK, AuditRecord, AuditRule};
+use hikyaku_records::{AUDIT_OK, AuditRecord, AuditRule};
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
@@ -45,7 +45,7 @@ pub(super) fn rule(action: Action) -> Option<AuditRule> {
 
 /// Records a request that could not be parsed.
 pub(super) fn malformed(call: &Call<'_>, error: &SqsError) {
-    trail(call, call.action.name()).finish_now(call.node, error.shape().name);
+    trail(call, call.action.name()).finish_now(call.records(), error.shape().name);
 }
 
 /// Records a request that was not authorised.
@@ -54,13 +54,13 @@ pub(super) fn denied<'a>(
     call: &Call<'a>,
     error: &SqsError,
 ) -> impl Future<Output = ()> + Send + use<'a> {
-    let (node, mut trail, code) = (
-        call.node,
+    let (records, mut trail, code) = (
+        call.records(),
         trail(call, call.action.name()),
         error.shape().name,
     );
     describe(request, call, &mut trail.record);
-    async move { trail.finish(node, code).await }
+    async move { trail.finish(records, code).await }
 }
 
 /// Runs an authorised request between its intent and its outcome.
@@ -69,9 +69,9 @@ pub(super) async fn run<'a>(
     call: &'a Call<'a>,
     rule: AuditRule,
 ) -> Result<Vec<u8>, SqsError> {
-    let node = call.node;
+    let (node, records) = (call.node, call.records());
     let trail = &mut Running {
-        node,
+        records,
         trail: trail(call, call.action.name()),
     }
     .trail;
@@ -81,15 +81,15 @@ pub(super) async fn run<'a>(
         _ => None,
     };
     // Many clients create their queue at every start, which changes nothing and is not recorded.
-    let result = match existing.is_some() || trail.begin(node, rule).await.is_ok() {
+    let result = match existing.is_some() || trail.begin(records, rule).await.is_ok() {
         true => actions::run(request, call).await,
         false => Err(SqsError::service_unavailable().because("the audit log is unavailable")),
     };
     let still_exists = existing.is_some_and(|it| node.catalogue().get(it.descriptor.id).is_some());
     match &result {
         Ok(_) if still_exists => {}
-        Ok(_) => trail.finish(node, AUDIT_OK).await,
-        Err(error) => trail.finish(node, error.shape().name).await,
+        Ok(_) => trail.finish(records, AUDIT_OK).await,
+        Err(error) => trail.finish(records, error.shape().name).await,
     }
     result
 }

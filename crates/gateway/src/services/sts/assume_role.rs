@@ -3,9 +3,10 @@
 use hikyaku_aws::error::{AwsError, CommonCode};
 use hikyaku_aws::policy::Principal;
 use hikyaku_aws::protocol::{Protocol, ServiceError};
-use hikyaku_cluster::{AUDIT_OK, AuditActor, AuditRecord, AuditTrail, RequestClass};
+use hikyaku_cluster::RequestClass;
 use hikyaku_identity::{Rejection, SESSION_KEY_PREFIX, Session, Token, principal_id};
 use hikyaku_metadata::{IamRoleKey, SealingKeys, TenantId};
+use hikyaku_records::{AUDIT_OK, AuditActor, AuditRecord, AuditTrail};
 use hikyaku_sns::envelope::timestamp;
 
 use super::api::{Action, AssumedRoleUser, Credentials, Exchange, Exchanged, StsError};
@@ -51,7 +52,8 @@ pub(super) async fn run(call: &Call<'_>, request: &Exchange<'_>) -> Result<Vec<u
                     .map(|_| tenant.to_string());
                 record.set_detail("reason", denial.rejection.reason());
                 record.set_detail("message", &denial.rejection);
-                AuditTrail::new(call.node, record).finish_now(call.node, denial.error.shape().name);
+                AuditTrail::new(call.records(), record)
+                    .finish_now(call.records(), denial.error.shape().name);
             }
             report(call, request, denial)
         })?;
@@ -116,7 +118,7 @@ fn issue(
         record.set_detail("key", &key_id);
         record.set_detail("duration_seconds", duration_s);
         // Without waiting: an outage of the audit log must not keep pods from renewing their sessions.
-        AuditTrail::new(node, record).finish_now(node, AUDIT_OK);
+        AuditTrail::new(call.records(), record).finish_now(call.records(), AUDIT_OK);
     }
     let response = Exchanged {
         credentials: Credentials {

@@ -248,7 +248,12 @@ async fn the_held_replay_of_another_tenant_does_not_keep_the_archive_for_ever() 
         revision: record.revision,
         change: SubscriptionChange::Attributes(attributes),
     };
-    node.change_topic(queue, change).await.unwrap();
+    fixture
+        .0
+        .delivery
+        .change_topic(queue, change)
+        .await
+        .unwrap();
     let later = async || {
         sleep(Duration::from_secs(30)).await;
         let members = json!({ "Name": "t.fifo" });

@@ -26,7 +26,7 @@ async fn topic_with_queues(fixture: &Fixture, owner: Signer, queues: usize) -> S
 }
 
 fn deliveries_of(fixture: &Fixture, owner: Signer) -> (u64, u64) {
-    let used = fixture.0.node.meter().totals()[&tenant(owner)].quantities;
+    let used = fixture.0.records.meter().totals()[&tenant(owner)].quantities;
     (used.deliveries, used.delivery_bytes)
 }
 
@@ -107,7 +107,7 @@ async fn another_tenant_is_served_while_costly_filters_run() {
     };
     tokio::select! {
         results = join(publish(), publish()) => panic!("the sends waited for {results:?}"),
-        () = sends => assert_eq!(fixture.0.node.topic_counts().published, 0),
+        () = sends => assert_eq!(fixture.0.delivery.topic_counts().published, 0),
     }
 }
 

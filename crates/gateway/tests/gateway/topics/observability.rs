@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::net::TcpListener;
 use std::time::Duration;
 
-use hikyaku_cluster::{AuditQuery, AuditRecord};
 use hikyaku_gateway::{GatewayConfig, ShownQueue};
+use hikyaku_records::{AuditQuery, AuditRecord};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -83,7 +83,7 @@ async fn publishes_are_metered_for_the_owner() {
     fixture.sns(ALICE, "PublishBatch", batch).await;
     fixture.publish(BOB, &topic, "6789").await.unwrap();
 
-    let totals = fixture.0.node.meter().totals();
+    let totals = fixture.0.records.meter().totals();
     let (requests, used) = (
         totals[&tenant(ALICE)].requests,
         totals[&tenant(ALICE)].quantities,
@@ -134,7 +134,7 @@ async fn changes_are_audited_but_not_reads_or_publishes() {
     };
     let page = fixture
         .0
-        .node
+        .records
         .read_audit_log(&query, |_| true)
         .await
         .unwrap();
@@ -295,7 +295,7 @@ async fn the_audit_log_stores_only_the_host_of_a_url() {
     };
     let page = fixture
         .0
-        .node
+        .records
         .read_audit_log(&query, |record| record.action == "Subscribe");
     let records = page.await.unwrap().records;
     let stored: BTreeSet<_> = records

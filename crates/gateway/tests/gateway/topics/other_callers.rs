@@ -69,7 +69,7 @@ async fn links_count_towards_neither_the_usage_nor_the_rate_of_the_owner() {
     fixture
         .set_limit(BOB, Limit::RequestsPerSecond, Some(1))
         .await;
-    let billed = || fixture.0.node.meter().totals()[&tenant(BOB)].requests;
+    let billed = || fixture.0.records.meter().totals()[&tenant(BOB)].requests;
     let before = billed();
 
     let mut client = fixture.0.client().await;

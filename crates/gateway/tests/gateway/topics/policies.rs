@@ -119,7 +119,7 @@ async fn a_mistaken_policy_that_an_older_release_stored_can_be_set_again() {
         revision: None,
         attributes,
     };
-    node.update_topic(store).await.unwrap();
+    fixture.0.delivery.update_topic(store).await.unwrap();
     let set = json!({ "TopicArn": arn, "AttributeName": "Policy", "AttributeValue": policy });
     fixture.sns(ALICE, "SetTopicAttributes", set).await;
     for (name, is_accepted) in [("t", true), ("new", false)] {

@@ -1,6 +1,6 @@
 //! The schedule groups and schedules of all tenants.
 
-use hikyaku_cluster::StoredTimer;
+use hikyaku_delivery::StoredTimer;
 use hikyaku_metadata::{QueueRecord, SourceChange, SourceKind};
 use hikyaku_queue::TimerCondition;
 use serde_json::{Value, json};
@@ -9,7 +9,7 @@ use crate::harness::TestServer;
 
 async fn schedules(server: &TestServer, group: &QueueRecord) -> Vec<StoredTimer> {
     let list = server
-        .node
+        .delivery
         .list_timers(group, "", None, None, 1_000)
         .await
         .unwrap();
@@ -44,7 +44,10 @@ pub async fn clear(server: &TestServer) {
             continue;
         }
         for stored in schedules(server, &group).await {
-            let deleted = node.delete_timer(&group, &stored.timer.key, TimerCondition::Any);
+            let deleted =
+                server
+                    .delivery
+                    .delete_timer(&group, &stored.timer.key, TimerCondition::Any);
             deleted.await.unwrap().unwrap();
         }
     }

@@ -1,0 +1,7 @@
+//! The commands and reads of topics, buses, timers and replays, which the gateway and the background work share.
+
+pub(crate) mod emit;
+pub(crate) mod replays;
+pub(crate) mod ticks;
+pub(crate) mod timers;
+pub(crate) mod topics;

@@ -1,0 +1,401 @@
+//! Sends the items of one outbox to its queue, a batch at a time.
+
+mod abandon;
+mod discard;
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hikyaku_backoff::Backoff;
+use hikyaku_cluster::extension::{DELIVERED_MAX, Request};
+use hikyaku_cluster::{CallError, ControlUnavailable, KeyError, Node, PartitionHandle};
+use hikyaku_metadata::{AcceptTransfers, QueueRecord};
+use hikyaku_queue::{
+    Deliver, Destination, Flow, Item, Operation, Purpose, QueueId, Reply, Report, SendMessage,
+};
+use tokio::time::Instant;
+
+use super::admission::Quota;
+use super::metering::meter;
+use super::shared::{Relays, WINDOW_BYTES};
+use crate::Delivery;
+use crate::topics::render::render;
+
+/// The most bytes in one batch; a single item always fits.
+const BATCH_BYTES_MAX: usize = 512 << 10;
+
+/// What an item takes besides its message, at most: an envelope, and its part of the command.
+const ITEM_OVERHEAD_BYTES: usize = 2 << 10;
+
+/// The least that a batch takes of its destination's window, which so bounds the number of batches.
+const WINDOW_SHARE_MIN: u32 = 16 << 10;
+
+/// The pauses after failed attempts.
+const BACKOFF: Backoff = Backoff::new(Duration::from_millis(10), Duration::from_secs(1));
+
+/// When a stall is first recorded as the subscription's last error, and how often from then on.
+const REPORT_AFTER: Duration = Duration::from_millis(500);
+const REPORT_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The most flows behind the first for which a stall is recorded. Each takes a log entry.
+const REPORTED_FLOWS_MAX: usize = 16;
+
+/// What the lanes of one partition use.
+#[derive(Clone, Copy)]
+pub(super) struct Lane<'a> {
+    pub delivery: &'a Delivery,
+    pub node: &'a Node,
+    pub relays: &'a Relays,
+    pub source: &'a PartitionHandle,
+}
+
+/// Why a batch has to be tried again.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+enum Stall {
+    #[error("the queue's owner is at its limit of stored bytes")]
+    Quota,
+    #[error("the endpoint's buffer is full")]
+    BufferFull,
+    #[error("the queue is at its limit of message groups")]
+    TooManyGroups,
+    #[error("a published message cannot be read")]
+    Unreadable,
+    #[error("an encryption key is unavailable")]
+    Key,
+    #[error("earlier messages are still moving to the dead-letter queue")]
+    EarlierItems,
+    #[error("the queue has left the partition")]
+    Moved,
+    #[error("the metadata leader is unreachable")]
+    Metadata,
+    #[error("the queue's partition did not accept the messages: {0}")]
+    Call(#[from] CallError),
+}
+
+impl From<ControlUnavailable> for Stall {
+    fn from(_: ControlUnavailable) -> Self {
+        Self::Metadata
+    }
+}
+
+impl Lane<'_> {
+    /// Delivers the next batch of an outbox, however long that takes.
+    pub async fn run(self, destination: Destination) {
+        let (mut backoff, mut report_at) = (BACKOFF, Instant::now() + REPORT_AFTER);
+        loop {
+            let batch = self.next_batch(destination);
+            let Some((first, _)) = batch.first().copied() else {
+                return;
+            };
+            let stall = match self.attempt_in_turn(destination, batch).await {
+                Ok(()) => return,
+                Err(Stall::Call(CallError::QueueGone)) => match self.abandon(destination).await {
+                    Ok(()) => return,
+                    Err(stall) => stall,
+                },
+                Err(stall) => stall,
+            };
+            // A full buffer shows in its count, and a report would replace the endpoint's own error.
+            if Instant::now() >= report_at && !matches!(stall, Stall::BufferFull) {
+                report_at = Instant::now() + REPORT_INTERVAL;
+                let first = first.flow(destination);
+                self.report(first, stall).await;
+                if matches!(stall, Stall::Quota) {
+                    for flow in self.flows_behind(first) {
+                        self.report(flow, stall).await;
+                    }
+                }
+            }
+            if matches!(stall, Stall::Quota) {
+                self.discard_excess(destination).await;
+            }
+            tokio::time::sleep(backoff.next_pause()).await;
+        }
+    }
+
+    fn batch_bytes(self) -> usize {
+        BATCH_BYTES_MAX.min(self.node.peers().batch_bytes())
+    }
+
+    /// The oldest items that are not taken, each with the sequence number of its publish.
+    fn next_batch(self, destination: Destination) -> Vec<(Item, u64)> {
+        let taken = self
+            .relays
+            .of(self.source.partition())
+            .taken_by(destination);
+        let mut budget = Budget::new(self.batch_bytes());
+        self.source.group().with_machine(|machine| {
+            let items = machine.0.outboxes().items_after(destination, taken);
+            let items = items
+                .take(DELIVERED_MAX)
+                .take_while(|it| budget.take(weight(it)));
+            items.map(|it| (*it, machine.0.sequence_of(it))).collect()
+        })
+    }
+
+    /// The turn is that of the queue's owner, as at the destination's leader. An outbox can have the items of several
+    /// publishers, and in the turns of a busy one the others would wait.
+    async fn attempt_in_turn(
+        self,
+        to: Destination,
+        mut batch: Vec<(Item, u64)>,
+    ) -> Result<(), Stall> {
+        let queue = self.queue(to.queue).await?;
+        if queue.is_restoring() {
+            return Err(CallError::Restoring.into());
+        }
+        // Without room, no turn is taken and no body is read.
+        let quota = self.quota(&queue, to).await;
+        if quota.is_some_and(|quota| !quota.admit(&batch[0].0, 0)) {
+            return Err(Stall::Quota);
+        }
+        let (catalogue, owner) = (self.node.catalogue(), queue.tenant);
+        let bytes = batch.iter().map(|(item, _)| weight(item)).sum();
+        let owner_weight = catalogue.limits_of(owner).weight();
+        let turn = self
+            .node
+            .background()
+            .turn(owner, owner_weight, bytes)
+            .await;
+        if turn.is_taken() {
+            // Items may have been discarded during the wait.
+            let charged = batch.len();
+            batch = self.next_batch(to);
+            batch.truncate(charged);
+        }
+        if batch.is_empty() {
+            return Ok(());
+        }
+        turn.run(pin!(self.attempt(to, batch)), || false).await?;
+        self.node.background().note_progress(owner);
+        Ok(())
+    }
+
+    async fn attempt(self, to: Destination, mut batch: Vec<(Item, u64)>) -> Result<(), Stall> {
+        let queue = self.queue(to.queue).await?;
+        let quota = self.quota(&queue, to).await;
+        let admit =
+            |item: &Item, size_bytes: u32| quota.is_none_or(|quota| quota.admit(item, size_bytes));
+        let bytes: usize = batch.iter().map(|(item, _)| weight(item)).sum();
+        let share = u32::try_from(bytes).unwrap_or(WINDOW_BYTES);
+        let window = &self.relays.of(to.partition).window;
+        let _share = window
+            .acquire_many(share.clamp(WINDOW_SHARE_MIN, WINDOW_BYTES))
+            .await;
+        let (published, erased) = self.read(&batch).await?;
+        if erased > 0 {
+            self.drop_erased(to, &batch[..erased]);
+            return Ok(());
+        }
+        let (mut messages, mut bodies) = self.render(&queue, &batch, published).await?;
+        let admitted = std::iter::zip(&batch, &messages)
+            .take_while(|((item, _), (_, message))| admit(item, message.size_bytes))
+            .count();
+        if admitted == 0 {
+            return Err(Stall::Quota);
+        }
+        batch.truncate(admitted);
+        messages.truncate(admitted);
+        bodies.truncate(admitted);
+        let is_buffer = batch
+            .iter()
+            .any(|(item, _)| item.purpose == Purpose::Buffer);
+        let deliver = Operation::Deliver(Deliver {
+            source: self.source.partition(),
+            messages,
+            capacity: is_buffer.then_some(self.delivery.config.backlog_messages),
+        });
+        let request = Request {
+            descriptor_version: queue.descriptor.version,
+            bodies,
+            ..Request::new(to.partition, to.queue, deliver)
+        };
+        match self.node.router().call(&request).await?.reply {
+            Reply::Delivered { inserted } => {
+                let inserted = inserted as usize;
+                meter(self.delivery, &queue, &batch, &request.operation, inserted);
+                self.note_taken(to, &batch);
+                Ok(())
+            }
+            Reply::AtCapacity if is_buffer => Err(Stall::BufferFull),
+            Reply::AtCapacity => Err(Stall::TooManyGroups),
+            Reply::TakesNoSends => {
+                let (queue, partition) = (to.queue, to.partition);
+                self.node
+                    .control()
+                    .execute(AcceptTransfers { queue, partition })
+                    .await?;
+                Err(Stall::Moved)
+            }
+            _ => Err(CallError::Unavailable { no_effect: false }.into()),
+        }
+    }
+
+    /// The queue's record. Only the metadata leader knows that a queue is deleted, rather than new.
+    async fn queue(self, queue: QueueId) -> Result<Arc<QueueRecord>, Stall> {
+        if let Some(record) = self.node.catalogue().get(queue) {
+            return Ok(record);
+        }
+        self.node.control().barrier().await?;
+        Ok(self
+            .node
+            .catalogue()
+            .get(queue)
+            .ok_or(CallError::QueueGone)?)
+    }
+
+    async fn quota(&self, queue: &QueueRecord, to: Destination) -> Option<Quota<'_>> {
+        let quota = Quota::of(queue, self.delivery).await?;
+        let source = self.source.group();
+        Some(quota.with_room_for_replay(|| {
+            source.with_machine(|machine| machine.0.has_waiting_copies(to))
+        }))
+    }
+
+    /// Reads and decrypts the bodies of the first items of a batch. If the batch begins with items whose key is gone for
+    /// good, it returns their number instead.
+    async fn read(self, batch: &[(Item, u64)]) -> Result<(Vec<Bytes>, usize), Stall> {
+        let names = batch.iter().map(|(item, _)| item.body());
+        let (mut bodies, mut erased) = (Vec::with_capacity(batch.len()), 0);
+        for (_, mut body) in self.source.read_published(names, usize::MAX).await {
+            match self.node.keys().open(&mut body).await {
+                Ok(()) if erased == 0 => bodies.push(body),
+                Err(KeyError::Erased(_)) if bodies.is_empty() => erased += 1,
+                Err(error) if error.is_temporary() && bodies.is_empty() && erased == 0 => {
+                    return Err(Stall::Key);
+                }
+                Ok(()) | Err(_) => break,
+            }
+        }
+        Ok((bodies, erased))
+    }
+
+    /// Renders the first items of a batch. It stops at one that cannot be read: the high-water mark must not pass it.
+    async fn render(
+        self,
+        queue: &QueueRecord,
+        batch: &[(Item, u64)],
+        published: Vec<Bytes>,
+    ) -> Result<(Vec<(u64, SendMessage)>, Vec<Bytes>), Stall> {
+        let sealer = self
+            .node
+            .keys()
+            .sealer(queue.tenant)
+            .await
+            .map_err(|_| Stall::Key)?;
+        let mut budget = Budget::new(self.batch_bytes());
+        let rendered = batch
+            .iter()
+            .zip(published)
+            .map_while(|((item, sequence), body)| {
+                let (message, body) = render(item, *sequence, &body, queue)?;
+                let delay_ms = message.delay_ms.or_else(|| self.delay_ms(item, queue));
+                let message = SendMessage {
+                    delay_ms,
+                    ..message
+                };
+                let body = match &sealer {
+                    Some(sealer) => sealer.seal(&body),
+                    None => Bytes::from(body),
+                };
+                budget
+                    .take(body.len())
+                    .then_some(((item.number, message), body))
+            });
+        let (messages, bodies): (Vec<_>, Vec<_>) = rendered.unzip();
+        match messages.is_empty() {
+            true => Err(Stall::Unreadable),
+            false => Ok((messages, bodies)),
+        }
+    }
+
+    /// The delay that keeps the copy of a replay from being visible before its original, unless the queue's own does that.
+    fn delay_ms(self, item: &Item, queue: &QueueRecord) -> Option<u64> {
+        if item.purpose != Purpose::Replay || queue.is_fifo() {
+            return None;
+        }
+        let (group, now_ms) = (self.source.group(), self.source.now_ms().unwrap_or(0));
+        let delay_ms = group.with_machine(|machine| machine.0.remaining_delay_ms(item, now_ms));
+        delay_ms.filter(|delay_ms| *delay_ms > queue.descriptor.delay_ms)
+    }
+
+    /// Passes the items of a deleted publisher, which would block the outbox for ever.
+    fn drop_erased(self, destination: Destination, items: &[(Item, u64)]) {
+        self.advance(destination, items);
+        let mut counts = self.relays.counts();
+        counts.deliveries.failed += items.len() as u64;
+        counts.dropped += items.len() as u64;
+    }
+
+    fn advance(self, destination: Destination, batch: &[(Item, u64)]) {
+        let state = self.relays.of(self.source.partition());
+        state
+            .taken()
+            .extend(batch.last().map(|(item, _)| (destination, item.number)));
+        state.progress.notify_waiters();
+    }
+
+    fn note_taken(self, destination: Destination, batch: &[(Item, u64)]) {
+        self.advance(destination, batch);
+        let counts = &mut self.relays.counts().deliveries;
+        for (item, _) in batch {
+            match item.purpose {
+                Purpose::Queue => counts.delivered += 1,
+                Purpose::DeadLetter => counts.dead_lettered += 1,
+                Purpose::Buffer | Purpose::Replay => {}
+            }
+        }
+    }
+
+    /// Other subscriptions and replays that wait in the same outbox.
+    fn flows_behind(self, first: Flow) -> Vec<Flow> {
+        self.source.group().with_machine(|machine| {
+            let flows = machine.0.waiting_bytes().map(|(flow, _)| flow);
+            let behind =
+                flows.filter(|flow| flow.destination == first.destination && *flow != first);
+            behind.take(REPORTED_FLOWS_MAX).collect()
+        })
+    }
+
+    async fn report(self, flow: Flow, stall: Stall) {
+        let partition = self.source.partition();
+        tracing::debug!(partition = partition.0, topic = flow.source.0, %stall, "a delivery is delayed");
+        let report = Operation::Report(Report {
+            error: Some(format!("delayed: {stall}")),
+            ..Report::new(flow.subscription)
+        });
+        // The next report follows if this one is lost.
+        self.node
+            .router()
+            .call(&Request::new(partition, flow.source, report))
+            .await
+            .ok();
+    }
+}
+
+fn weight(item: &Item) -> usize {
+    item.size_bytes as usize + ITEM_OVERHEAD_BYTES
+}
+
+/// The bytes of a batch. Its first item always fits.
+struct Budget {
+    /// `None` once it is exceeded.
+    left: Option<usize>,
+    is_empty: bool,
+}
+
+impl Budget {
+    fn new(bytes: usize) -> Self {
+        Self {
+            left: Some(bytes),
+            is_empty: true,
+        }
+    }
+
+    fn take(&mut self, bytes: usize) -> bool {
+        self.left = self.left.and_then(|left| left.checked_sub(bytes));
+        std::mem::take(&mut self.is_empty) || self.left.is_some()
+    }
+}

@@ -1,0 +1,84 @@
+//! Appends the node's audit records to the journal. Records that arrive during one append share the next.
+
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use hikyaku_metadata::Feature;
+
+use super::buffer::{AuditBuffer, AuditStats};
+use crate::Records;
+use crate::journal::JournalId;
+
+/// Where the records are stored.
+pub(super) const JOURNAL: JournalId = JournalId {
+    name: "audit",
+    retention: Duration::from_secs(90 * 24 * 60 * 60),
+};
+
+/// The pause after a failed append.
+const RETRY_PAUSE: Duration = Duration::from_millis(500);
+
+/// How long a record waits for the cluster to be finalized, which a new one is within seconds.
+const FINALIZATION_WAIT: Duration = Duration::from_secs(30);
+
+/// The pause between two checks of the format level.
+const FINALIZATION_PAUSE: Duration = Duration::from_millis(50);
+
+/// Runs until it is dropped or the node is gone.
+pub(crate) async fn write_audit_log(records: Weak<Records>, buffer: Arc<AuditBuffer>) {
+    let mut is_failing = false;
+    loop {
+        buffer.wait_pending().await;
+        let Some(records) = records.upgrade() else {
+            return;
+        };
+        if !records.has_audit_log() {
+            // A node that is not ready may not know the format level yet.
+            if records.node.is_ready() {
+                buffer.expire(FINALIZATION_WAIT);
+            }
+            drop(records);
+            tokio::time::sleep(FINALIZATION_PAUSE).await;
+            continue;
+        }
+        let Some((entry, last)) = buffer.next_entry() else {
+            continue;
+        };
+        let appended = records.journal_append(JOURNAL, vec![entry]).await;
+        drop(records);
+        let was_failing = std::mem::replace(&mut is_failing, appended.is_err());
+        match appended {
+            Ok(()) => buffer.acknowledge(last),
+            Err(error) => {
+                if !was_failing {
+                    tracing::warn!(%error, "failed to store audit records; retrying");
+                }
+                tokio::time::sleep(RETRY_PAUSE).await;
+            }
+        }
+    }
+}
+
+impl Records {
+    /// The counters of this node's audit records.
+    pub fn audit_stats(&self) -> AuditStats {
+        self.audit_buffer.stats()
+    }
+
+    /// Whether this node knows that the cluster's format level has the audit log.
+    pub(super) fn has_audit_log(&self) -> bool {
+        self.node.catalogue().formats().supports(Feature::Journals)
+    }
+
+    /// Gives the writer a moment to store the pending records before a shutdown.
+    pub async fn close_audit_log(&self) {
+        if !self.has_audit_log() {
+            return;
+        }
+        self.audit_buffer.flush().await;
+        let records = self.audit_stats().pending;
+        if records > 0 {
+            tracing::warn!(records, "failed to store audit records before shutdown");
+        }
+    }
+}
