@@ -8,7 +8,7 @@ use anyhow::{Context, ensure};
 use serde_json::Value;
 use tokio::process::Command;
 
-use crate::process::binary;
+use crate::process::{Server, binary};
 
 /// How long a command may take; those that wait for the cluster have limits of their own.
 const COMMAND_DEADLINE: Duration = Duration::from_secs(400);
@@ -54,4 +54,26 @@ pub async fn operate(nodes: &[SocketAddr], arguments: &[&str]) -> anyhow::Result
         shown: serde_json::from_slice(&output.stdout).unwrap_or(Value::Null),
         said: String::from_utf8_lossy(&output.stderr).into_owned(),
     })
+}
+
+/// Runs a command line, which is split at whitespace, against one server.
+///
+/// # Errors
+/// As [`operate`].
+pub async fn try_run(server: &Server, line: &str) -> anyhow::Result<Answer> {
+    let arguments: Vec<&str> = line.split_whitespace().collect();
+    operate(&[server.admin()], &arguments).await
+}
+
+/// As [`try_run`], and returns the output.
+///
+/// # Errors
+/// Also when the command fails.
+pub async fn run(server: &Server, line: &str) -> anyhow::Result<Value> {
+    try_run(server, line).await?.well().context(line.to_owned())
+}
+
+/// The admin ports of these servers.
+pub fn admins(servers: &[Server]) -> Vec<SocketAddr> {
+    servers.iter().map(Server::admin).collect()
 }

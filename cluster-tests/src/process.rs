@@ -8,36 +8,30 @@
 mod nodes;
 
 use std::collections::BTreeMap;
-use std::fs::File;
+use std::env;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
-use std::process::{Child, Command, ExitStatus, Stdio};
+use std::process::{Command, ExitStatus};
 use std::sync::OnceLock;
 use std::time::Duration;
-use std::{env, fs, io};
 
-use anyhow::{Context, bail, ensure};
+use anyhow::{Context, ensure};
 use hikyaku_chaos::client::Connection;
-use hikyaku_chaos::ports;
-use rustix::process::{Pid, Signal, kill_process};
+use hikyaku_chaos::ports::reserve_address;
+use hikyaku_test_support::process::{Log, Process};
+use hikyaku_test_support::wait::{Wait, retry_unless};
+use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
-use tokio::time::{Instant, sleep};
 
 /// A start replays the log: a debug build with a long one on a busy machine needs a while.
-const START_DEADLINE: Duration = Duration::from_secs(60);
+const START: Wait = Wait::for_secs(60).every_ms(50);
 
 /// An orderly end hands over what it has and syncs.
-const STOP_DEADLINE: Duration = Duration::from_secs(30);
-
-/// Between two looks at a process that starts or stops.
-const LOOK_INTERVAL: Duration = Duration::from_millis(50);
+const STOP: Wait = Wait::for_secs(30).every_ms(50);
 
 /// Another process may take a free port before our server binds it.
 const START_ATTEMPTS: u32 = 3;
-
-/// How much of a server's log a failure shows.
-const SHOWN_LOG_LINES: usize = 40;
 
 /// How long a client waits for one answer.
 pub const TIMEOUT: Duration = Duration::from_secs(30);
@@ -56,16 +50,9 @@ pub struct Server {
 
 #[derive(Debug)]
 struct Running {
-    child: Child,
+    process: Process,
     address: SocketAddr,
     admin: SocketAddr,
-}
-
-impl Drop for Running {
-    fn drop(&mut self) {
-        let _ = self.child.kill();
-        let _ = self.child.wait();
-    }
 }
 
 impl Server {
@@ -102,20 +89,13 @@ impl Server {
     /// # Errors
     /// When it does not in time.
     pub async fn ended(&mut self) -> anyhow::Result<ExitStatus> {
-        let running = self.running.take().context("the server does not run")?;
-        self.end_of(running, START_DEADLINE).await
+        let mut process = self.take_process()?;
+        START.poll(async || process.exit_status()).await
     }
 
-    async fn end_of(&self, mut running: Running, limit: Duration) -> anyhow::Result<ExitStatus> {
-        let deadline = Instant::now() + limit;
-        loop {
-            if let Some(status) = running.child.try_wait()? {
-                return Ok(status);
-            }
-            let tail = self.log_tail();
-            ensure!(Instant::now() < deadline, "did not end\n{tail}");
-            sleep(LOOK_INTERVAL).await;
-        }
+    fn take_process(&mut self) -> anyhow::Result<Process> {
+        let running = self.running.take().context("the server does not run")?;
+        Ok(running.process)
     }
 
     /// Adds arguments for the starts to come.
@@ -163,7 +143,7 @@ impl Server {
     /// # Panics
     /// When it does not run.
     pub fn pid(&self) -> u32 {
-        self.running.as_ref().expect("the server runs").child.id()
+        self.running.as_ref().expect("the server runs").process.id()
     }
 
     /// The data directory. Touch it only while the server is down.
@@ -186,16 +166,9 @@ impl Server {
     /// # Errors
     /// When it does not run any more.
     pub fn kill(&mut self) -> anyhow::Result<()> {
-        let mut running = self.running.take().context("the server does not run")?;
-        if let Some(status) = running.child.try_wait()? {
-            bail!(
-                "the server had ended by itself: {status}\n{}",
-                self.log_tail()
-            );
-        }
-        running.child.kill()?;
-        running.child.wait()?;
-        Ok(())
+        // Dropping the process kills it.
+        let was_running = self.take_process()?.ensure_running();
+        was_running.with_context(|| self.log_tail())
     }
 
     /// Stops it where it is, as a hypervisor would, or lets it go on.
@@ -205,7 +178,7 @@ impl Server {
     pub fn pause(&self, paused: bool) -> anyhow::Result<()> {
         let running = self.running.as_ref().context("the server does not run")?;
         let signal = if paused { Signal::STOP } else { Signal::CONT };
-        Ok(kill_process(Pid::from_child(&running.child), signal)?)
+        running.process.signal(signal)
     }
 
     /// The values of a metric, by partition.
@@ -228,9 +201,9 @@ impl Server {
     /// # Errors
     /// When it does not end in time.
     pub async fn terminate(&mut self) -> anyhow::Result<ExitStatus> {
-        let running = self.running.take().context("the server does not run")?;
-        kill_process(Pid::from_child(&running.child), Signal::TERM)?;
-        self.end_of(running, STOP_DEADLINE).await
+        let mut process = self.take_process()?;
+        process.signal(Signal::TERM)?;
+        STOP.poll(async || process.exit_status()).await
     }
 
     /// Starts it on the data it has and waits until it is ready.
@@ -256,17 +229,11 @@ impl Server {
 
     async fn try_start(&mut self) -> anyhow::Result<Running> {
         let mut running = self.spawn()?;
-        let deadline = Instant::now() + START_DEADLINE;
-        while !is_ready(running.address).await {
-            if let Some(status) = running.child.try_wait()? {
-                bail!("the server ended while it started: {status}");
-            }
-            ensure!(
-                Instant::now() < deadline,
-                "not ready within {START_DEADLINE:?}"
-            );
-            sleep(LOOK_INTERVAL).await;
-        }
+        let started = START.poll(async || {
+            running.process.ensure_running()?;
+            retry_unless(is_ready(running.address).await, "not ready")
+        });
+        started.await?;
         Ok(running)
     }
 
@@ -285,12 +252,8 @@ impl Server {
     /// # Errors
     /// When it is not in time.
     pub async fn ready(&self) -> anyhow::Result<()> {
-        let deadline = Instant::now() + START_DEADLINE;
-        while !self.is_ready().await {
-            ensure!(Instant::now() < deadline, "not ready\n{}", self.log_tail());
-            sleep(LOOK_INTERVAL).await;
-        }
-        Ok(())
+        let ready = START.until("readiness", async || Ok(self.is_ready().await));
+        ready.await.with_context(|| self.log_tail())
     }
 
     /// Whether it says that it is ready.
@@ -303,30 +266,24 @@ impl Server {
     /// # Errors
     /// When it has not in time.
     pub async fn logged(&self, text: &str) -> anyhow::Result<()> {
-        let deadline = Instant::now() + START_DEADLINE;
-        while !fs::read_to_string(self.log_path())?.contains(text) {
-            let tail = self.log_tail();
-            ensure!(Instant::now() < deadline, "no {text:?} in the log\n{tail}");
-            sleep(LOOK_INTERVAL).await;
-        }
-        Ok(())
+        let log = self.log_file();
+        START.poll(async || log.find(text, 0)).await.map(drop)
     }
 
     fn spawn(&mut self) -> anyhow::Result<Running> {
         self.starts += 1;
-        let [address, admin] = free_addresses()?;
-        let log = File::create(self.log_path())?;
-        let child = Command::new(self.program.as_deref().unwrap_or(binary()?))
+        // Reserved, because another test's server could otherwise take a port first, and answer for this one.
+        let address = reserve_address(Ipv4Addr::LOCALHOST)?;
+        let admin = reserve_address(Ipv4Addr::LOCALHOST)?;
+        let mut command = Command::new(self.program.as_deref().unwrap_or(binary()?));
+        command
             .args(&self.arguments)
             .args(["--listen", &address.to_string()])
             .args(["--admin-listen", &admin.to_string(), "--data-dir"])
             .arg(self.data_dir())
-            .stdin(Stdio::null())
-            .stdout(log.try_clone()?)
-            .stderr(log)
-            .spawn()?;
+            .stdout(self.log_file().append()?);
         Ok(Running {
-            child,
+            process: Process::spawn(&mut command, self.log_file())?,
             address,
             admin,
         })
@@ -340,20 +297,18 @@ impl Server {
         connect(self.address()).await
     }
 
-    fn log_path(&self) -> PathBuf {
-        self.folder.path().join(format!("log.{}", self.starts))
+    fn log_file(&self) -> Log {
+        Log(self.folder.path().join(format!("log.{}", self.starts)))
     }
 
     /// The log of the last start.
     pub fn log(&self) -> String {
-        fs::read_to_string(self.log_path()).unwrap_or_default()
+        self.log_file().text()
     }
 
     /// The last lines of the last start's log.
     pub fn log_tail(&self) -> String {
-        let text = self.log();
-        let lines: Vec<&str> = text.lines().collect();
-        lines[lines.len().saturating_sub(SHOWN_LOG_LINES)..].join("\n")
+        self.log_file().tail()
     }
 }
 
@@ -375,13 +330,6 @@ async fn is_ready(address: SocketAddr) -> bool {
         .get("/readyz")
         .await
         .is_ok_and(|(status, _)| status == 200)
-}
-
-/// Addresses for clients and operators that no other server of these tests gets: it could start first, and answer for
-/// this one.
-fn free_addresses() -> io::Result<[SocketAddr; 2]> {
-    let [clients, operators] = [Ipv4Addr::LOCALHOST; 2].map(ports::reserve_address);
-    Ok([clients?, operators?])
 }
 
 /// The server's binary, built once per test process.

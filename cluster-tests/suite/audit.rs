@@ -1,21 +1,21 @@
 //! The audit log of a real cluster, from requests on both ports to `ListAudit`.
 
 use std::fs;
-use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use aws_sdk_sqs::config::Credentials;
 use aws_sdk_sqs::config::retry::RetryConfig;
 use aws_sdk_sqs::types::QueueAttributeName;
 use hikyaku_cluster_tests::process::{Server, TIMEOUT};
 use hikyaku_proto::admin::admin_client::AdminClient;
 use hikyaku_proto::admin::{CallRequest, SqsRequest};
+use hikyaku_test_support::wait::{Wait, retry};
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 use tonic::transport::Channel;
 use tonic::{Code, Request, Status};
 
 const TENANT: &str = "111111111111";
+const WAIT: Wait = Wait::for_secs(TIMEOUT.as_secs()).every_ms(50);
 
 /// A client of one admin port.
 struct Admin {
@@ -55,6 +55,11 @@ impl Admin {
         Ok(())
     }
 
+    async fn audit_when_available(&mut self) -> anyhow::Result<Vec<Value>> {
+        WAIT.poll(async || self.audit(json!({})).await.map_err(retry))
+            .await
+    }
+
     /// All pages of `ListAudit`.
     async fn audit(&mut self, mut query: Value) -> Result<Vec<Value>, Status> {
         let mut records = Vec::new();
@@ -79,19 +84,6 @@ fn outcomes(records: &[Value]) -> Vec<String> {
     records.iter().map(show).collect()
 }
 
-async fn until<T, E: std::fmt::Debug>(
-    mut attempt: impl AsyncFnMut() -> Result<T, E>,
-) -> anyhow::Result<T> {
-    let deadline = Instant::now() + TIMEOUT;
-    loop {
-        match attempt().await {
-            Ok(value) => return Ok(value),
-            Err(error) => ensure!(Instant::now() < deadline, "{error:?}"),
-        }
-        sleep(Duration::from_millis(50)).await;
-    }
-}
-
 /// A node and a router that require created keys, with the tenant `acme`.
 async fn start(folder: &tempfile::TempDir) -> anyhow::Result<(Vec<Server>, Admin)> {
     let sealing_key = folder.path().join("sealing");
@@ -104,7 +96,7 @@ async fn start(folder: &tempfile::TempDir) -> anyhow::Result<(Vec<Server>, Admin
     Server::restart_all(&mut servers).await?;
     for server in &servers {
         let mut admin = Admin::connect(server, None).await?;
-        until(async || admin.audit(json!({})).await).await?;
+        admin.audit_when_available().await?;
     }
     let mut admin = Admin::connect(&servers[0], None).await?;
     let tenant = json!({ "name": "acme", "id": TENANT });
@@ -121,7 +113,8 @@ async fn changes_on_both_ports_are_recorded_without_bodies_or_secrets() -> anyho
     let (id, secret) = (text(&key["id"]), text(&key["secret"]));
     let credentials = Credentials::new(id, secret, None, None, "tests");
     let sqs = crate::sdk::client(servers[1].address(), credentials, RetryConfig::disabled());
-    until(async || sqs.list_queues().send().await).await?;
+    WAIT.poll(async || sqs.list_queues().send().await.map_err(retry))
+        .await?;
 
     sqs.create_queue().queue_name("jobs").send().await?;
     let existing = sqs.create_queue().queue_name("jobs").send().await?;
@@ -181,10 +174,7 @@ async fn changes_on_both_ports_are_recorded_without_bodies_or_secrets() -> anyho
     servers.iter_mut().try_for_each(Server::kill)?;
     Server::restart_all(&mut servers).await?;
     let mut router = Admin::connect(&servers[1], None).await?;
-    assert_eq!(
-        until(async || router.audit(json!({})).await).await?,
-        records
-    );
+    assert_eq!(router.audit_when_available().await?, records);
     Ok(())
 }
 

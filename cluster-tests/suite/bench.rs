@@ -5,6 +5,7 @@ use std::process::{Output, Stdio};
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::{Outgoing, Wanted};
 use hikyaku_cluster_tests::process::{Server, binary};
+use hikyaku_test_support::wait::Wait;
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 use tokio::io::{AsyncBufReadExt, BufReader};
@@ -167,11 +168,9 @@ async fn an_interrupted_bench_reports() -> anyhow::Result<()> {
     let server = Server::start().await?;
     let (child, url) = sending(&server, "--fifo --high-throughput").await?;
     let mut connection = server.connect().await?;
-    let mut looks = 0..100_000;
     // So many that those whose answers are still on their way are not all of them.
-    while connection.counts(&url).await?.total() < 50 {
-        ensure!(looks.next().is_some(), "nothing is sent");
-    }
+    let has_sent = async || Ok(connection.counts(&url).await?.total() >= 50);
+    Wait::for_secs(300).until("50 messages", has_sent).await?;
     interrupt(&child)?;
     let report = report(&child.wait_with_output().await?)?;
     assert_eq!(report["interrupted"], true);

@@ -11,6 +11,7 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use hikyaku_chaos::links::Links;
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_test_support::wait::{Wait, retry, retry_unless};
 use tokio::time::{Instant, sleep};
 
 mod callers;
@@ -28,8 +29,7 @@ const CALLS_BETWEEN: u64 = 200;
 /// How long a node is cut off or paused: longer than any lease, election and stream deadline.
 const AWAY: Duration = Duration::from_secs(10);
 
-/// Between two looks.
-const LOOK: Duration = Duration::from_millis(50);
+const WAIT: Wait = Wait::for_secs(DEADLINE.as_secs()).every_ms(50);
 
 /// Three nodes, a router, and clients of the router.
 struct LoadedCluster {
@@ -74,18 +74,14 @@ impl LoadedCluster {
 
     /// Waits until callers have had so many more calls answered.
     async fn calls(&self, more: u64) -> anyhow::Result<()> {
-        let (deadline, goal) = (Instant::now() + DEADLINE, self.callers.answered() + more);
-        while self.callers.answered() < goal {
-            ensure!(Instant::now() < deadline, "callers are stuck");
-            sleep(LOOK).await;
-        }
-        Ok(())
+        let goal = self.callers.answered() + more;
+        WAIT.until("calls", async || Ok(self.callers.answered() >= goal))
+            .await
     }
 
     /// The node that leads the partition that the callers load: the one whose log grows most.
     async fn loaded_leader(&self) -> anyhow::Result<usize> {
-        let deadline = Instant::now() + DEADLINE;
-        loop {
+        WAIT.poll(async || {
             let before = self.servers[0].by_partition(APPLIED).await?;
             self.calls(20).await?;
             let after = self.servers[0].by_partition(APPLIED).await?;
@@ -98,8 +94,9 @@ impl LoadedCluster {
                     return Ok(node);
                 }
             }
-            ensure!(Instant::now() < deadline, "nobody leads {loaded}");
-        }
+            Err(retry(format_args!("nobody leads {loaded}")))
+        })
+        .await
     }
 
     /// The term of each partition, as the node that is furthest has it.
@@ -119,18 +116,15 @@ impl LoadedCluster {
     async fn settle(self) -> anyhow::Result<()> {
         self.callers.stop().await?;
         self.recording.settle().await?;
-        let deadline = Instant::now() + DEADLINE;
-        loop {
+        WAIT.poll(async || {
             let mut applied = Vec::new();
             for server in &self.servers {
                 applied.push(server.by_partition(APPLIED).await?);
             }
-            if applied.iter().all(|it| *it == applied[0]) {
-                break;
-            }
-            ensure!(Instant::now() < deadline, "not all caught up: {applied:?}");
-            sleep(LOOK).await;
-        }
+            let agree = applied.iter().all(|indexes| *indexes == applied[0]);
+            retry_unless(agree, format!("not all caught up: {applied:?}"))
+        })
+        .await?;
         drop(self.router);
         Ok(())
     }

@@ -4,25 +4,27 @@ mod faulty_endpoint;
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
-use std::process::Stdio;
+use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use hikyaku_client::query::{Form, elements};
 use hikyaku_cluster_tests::process::{Server, binary};
-use rustix::process::{Pid, Signal, kill_process};
+use hikyaku_test_support::process::{Log, Process};
+use hikyaku_test_support::wait::Wait;
+use rustix::process::Signal;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::process::{Child, Command};
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use faulty_endpoint::{Bug, FaultyEndpoint, MARKER};
 
 const DEADLINE: Duration = Duration::from_secs(400);
+const WAIT: Wait = Wait::for_secs(DEADLINE.as_secs()).every_ms(50);
 
 /// The command, with a working directory that is also its home and its temporary directory.
 struct Run {
-    child: Child,
+    process: Process,
     folder: TempDir,
 }
 
@@ -37,7 +39,8 @@ struct Ended {
 impl Run {
     fn start(line: &str, more: &[&str]) -> anyhow::Result<Self> {
         let folder = tempfile::tempdir()?;
-        let child = Command::new(binary()?)
+        let mut command = Command::new(binary()?);
+        command
             .args(["-o", "json", "chaos", "--report", "report.html"])
             .args(["--seed", &seeded::seed().to_string()])
             .args(line.split(' ').chain(more.iter().copied()))
@@ -48,12 +51,9 @@ impl Run {
                 ("AWS_SECRET_ACCESS_KEY", "any"),
             ])
             .env_remove("AWS_PROFILE")
-            .stdin(Stdio::null())
-            .stdout(File::create(folder.path().join("stdout"))?)
-            .stderr(File::create(folder.path().join("stderr"))?)
-            .kill_on_drop(true)
-            .spawn()?;
-        Ok(Self { child, folder })
+            .stdout(File::create(folder.path().join("stdout"))?);
+        let process = Process::spawn(&mut command, Log(folder.path().join("stderr")))?;
+        Ok(Self { process, folder })
     }
 
     fn against(endpoint: SocketAddr, line: &str, more: &[&str]) -> anyhow::Result<Self> {
@@ -61,36 +61,22 @@ impl Run {
     }
 
     async fn wait_for_file(&self, name: &str) -> anyhow::Result<()> {
-        let exists = async {
-            while !self.folder.path().join(name).exists() {
-                sleep(Duration::from_millis(50)).await;
-            }
-        };
-        timeout(DEADLINE, exists)
-            .await
-            .with_context(|| format!("no file {name}"))
+        let path = self.folder.path().join(name);
+        WAIT.until(name, async || Ok(path.exists())).await
     }
 
     async fn interrupt(self) -> anyhow::Result<Ended> {
-        let pid = self
-            .child
-            .id()
-            .and_then(|id| Pid::from_raw(id.cast_signed()));
-        kill_process(pid.context("the command has ended")?, Signal::INT)?;
+        self.process.signal(Signal::INT)?;
         self.end().await
     }
 
     async fn end(mut self) -> anyhow::Result<Ended> {
-        let status = timeout(DEADLINE, self.child.wait()).await;
-        let read = |name| fs::read_to_string(self.folder.path().join(name));
-        let stderr = read("stderr")?;
+        let status = WAIT.poll(async || self.process.exit_status()).await?;
+        let stdout = fs::read_to_string(self.folder.path().join("stdout"))?;
         Ok(Ended {
-            code: status
-                .with_context(|| stderr.clone())??
-                .code()
-                .context("killed")?,
-            report: serde_json::from_str(&read("stdout")?).unwrap_or_default(),
-            stderr,
+            code: status.code().context("killed")?,
+            report: serde_json::from_str(&stdout).unwrap_or_default(),
+            stderr: self.process.log.text(),
             folder: self.folder,
         })
     }

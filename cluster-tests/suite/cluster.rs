@@ -9,6 +9,7 @@ use hikyaku_chaos::recorder::Recorder;
 use hikyaku_cluster_tests::assertions::assert_kept;
 use hikyaku_cluster_tests::fifo_messages::{DRAIN_DEADLINE, message, take_rest};
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
@@ -16,6 +17,8 @@ use tokio::time::{Instant, sleep};
 
 /// Shuffled starts; 100 by hand.
 const DEFAULT_SHUFFLES: usize = 10;
+
+const WAIT: Wait = Wait::for_secs(120).every_ms(50);
 
 /// The founding record in a node's volume, which names the cluster; `None` before it is founded.
 fn cluster_of(server: &Server) -> Option<String> {
@@ -80,11 +83,8 @@ async fn lost_volumes_found_nothing(nodes: usize, lost: usize) -> anyhow::Result
     sleep(Duration::from_secs(5)).await;
     // Of three nodes each has a replica of everything, and the one that is left cannot elect itself. If
     // it led before, it takes a moment to notice.
-    let deadline = Instant::now() + DRAIN_DEADLINE;
-    while nodes == 3 && servers[1].is_ready().await {
-        ensure!(Instant::now() < deadline, "ready without a majority");
-        sleep(Duration::from_millis(50)).await;
-    }
+    let has_noticed = async || Ok(nodes != 3 || !servers[1].is_ready().await);
+    WAIT.until("the loss of readiness", has_noticed).await?;
     for server in &servers[..lost] {
         let cluster = cluster_of(server);
         assert!(cluster.is_none_or(|cluster| cluster == founded));
@@ -129,20 +129,16 @@ pub async fn has_replicas(servers: &[Server], node: usize, replicas: u64) -> any
 
 /// Waits until every partition has a leader.
 async fn led_everywhere(servers: &[Server]) -> anyhow::Result<()> {
-    let deadline = Instant::now() + DRAIN_DEADLINE;
-    loop {
+    WAIT.poll(async || {
         let (mut partitions, mut led) = (0, 0);
         for server in servers {
             let leads = server.by_partition("hikyaku_raft_leader").await?;
             partitions = leads.len() as u64;
             led += leads.values().sum::<u64>();
         }
-        if led == partitions {
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "{led} of {partitions} are led");
-        sleep(Duration::from_millis(50)).await;
-    }
+        retry_unless(led == partitions, format!("{led} of {partitions} are led"))
+    })
+    .await
 }
 
 /// A node that lost its volume comes back as another one, gets replicas of everything, and carries

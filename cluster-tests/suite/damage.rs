@@ -11,9 +11,10 @@ use hikyaku_chaos::recorder::Recorder;
 use hikyaku_cluster_tests::assertions::assert_kept;
 use hikyaku_cluster_tests::fifo_messages::{message, take, take_rest};
 use hikyaku_cluster_tests::process::{Server, connect};
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use crate::cluster::{figure, has_replicas};
 
@@ -27,7 +28,7 @@ const MESSAGES: usize = 20;
 const VICTIM: usize = 1;
 
 /// Until a bit is found, and until what it cost is mended: a replica may have to be made anew.
-const MENDING: Duration = Duration::from_secs(120);
+const MENDING: Wait = Wait::for_secs(120);
 
 /// An idle log says within this time how much of it is durable; what it has not said so of may be taken
 /// for the torn end of a write.
@@ -114,38 +115,26 @@ fn set_aside(volume: &Path) -> usize {
 
 /// Waits until the victim has found more damage than `before`, or has set its log aside.
 async fn found(server: &Server, before: u64, aside: usize) -> anyhow::Result<()> {
-    let deadline = Instant::now() + MENDING;
-    loop {
+    let detected = MENDING.until("the detection", async || {
         let found = figure(server, "hikyaku_damage_total").await.unwrap_or(0);
-        if found > before || set_aside(&server.data_dir()) > aside {
-            return Ok(());
-        }
-        ensure!(
-            Instant::now() < deadline,
-            "not found\n{}",
-            server.log_tail()
-        );
-        sleep(Duration::from_millis(100)).await;
-    }
+        Ok(found > before || set_aside(&server.data_dir()) > aside)
+    });
+    detected.await.with_context(|| server.log_tail())
 }
 
 /// Waits until nothing of the victim is left to mend and it has all of its replicas.
 async fn whole(servers: &[Server], replicas: u64) -> anyhow::Result<()> {
     let victim = &servers[VICTIM];
-    let deadline = Instant::now() + MENDING;
-    loop {
+    let repaired = MENDING.poll(async || {
         // In this order: lost replicas are replaced after they were reported, and damage is open until then.
         let reported = !victim.data_dir().join("lost-replicas").exists();
         let open = figure(victim, "hikyaku_damage_open ").await;
         let placed = has_replicas(servers, VICTIM, replicas).await;
-        if let (true, Ok(0), Ok(true)) = (reported, &open, &placed) {
-            return Ok(());
-        }
         let state = format!("reported {reported}, open {open:?}, all replicas {placed:?}");
-        let late = Instant::now() >= deadline;
-        ensure!(!late, "not whole: {state}\n{}", victim.log_tail());
-        sleep(Duration::from_millis(100)).await;
-    }
+        let is_whole = matches!((reported, open, placed), (true, Ok(0), Ok(true)));
+        retry_unless(is_whole, state)
+    });
+    repaired.await.with_context(|| victim.log_tail())
 }
 
 /// `HIKYAKU_FLIPS=100` makes a long run of it, `HIKYAKU_SEED=7` another one.

@@ -7,71 +7,46 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::{Incoming, Wanted};
 use hikyaku_client::query::Form;
-use hikyaku_cluster_tests::operator::{Answer, operate};
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
-use tempfile::TempDir;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
+
+use crate::backup::node::Node;
 
 const MARKER: &str = "planted-marker";
 const DEADLINE: Duration = Duration::from_secs(120);
+const WAIT: Wait = Wait::for_secs(DEADLINE.as_secs());
 
-/// One node that accepts any credentials, and its key file outside the volume.
-struct Node {
-    server: Server,
-    key_file: PathBuf,
-    _keys: TempDir,
+/// Starts a node that accepts any credentials, with its key file outside the volume.
+async fn start(arguments: &[&str]) -> anyhow::Result<Node> {
+    let mut server = Server::alone(arguments)?;
+    let key_file = key_file(&server);
+    write_keys(&key_file, &[1])?;
+    server.argue(&["--auth-sealing-key-file", &key_file.display().to_string()]);
+    server.argue(&["--tls-reload-ms", "100"]);
+    server.argue(&["--topics-allowed-networks", "127.0.0.0/8"]);
+    server.restart().await?;
+    Ok(Node { server })
 }
 
 impl Node {
-    async fn start(arguments: &[&str]) -> anyhow::Result<Self> {
-        let keys = tempfile::tempdir()?;
-        let key_file = keys.path().join("sealing");
-        write_keys(&key_file, &[1])?;
-        let mut server = Server::alone(arguments)?;
-        server.argue(&["--auth-sealing-key-file", &key_file.display().to_string()]);
-        server.argue(&[
-            "--tls-reload-ms",
-            "100",
-            "--topics-allowed-networks",
-            "127.0.0.0/8",
-        ]);
-        server.restart().await?;
-        Ok(Self {
-            server,
-            key_file,
-            _keys: keys,
-        })
-    }
-
     async fn restart_with(&mut self, keys: &[u8]) -> anyhow::Result<()> {
         self.server.kill()?;
-        write_keys(&self.key_file, keys)?;
+        write_keys(&key_file(&self.server), keys)?;
         self.server.restart().await
-    }
-
-    async fn try_run(&self, line: &str) -> anyhow::Result<Answer> {
-        operate(&[self.server.admin()], &line.split(' ').collect::<Vec<_>>()).await
-    }
-
-    async fn run(&self, line: &str) -> anyhow::Result<Value> {
-        self.try_run(line).await?.well().context(line.to_owned())
     }
 
     /// Repeats a command until its output has this text.
     async fn wait_for(&self, line: &str, text: &str) -> anyhow::Result<()> {
-        let found = async {
-            while !format!("{:?}", self.try_run(line).await?).contains(text) {
-                sleep(Duration::from_millis(100)).await;
-            }
-            Ok(())
-        };
-        timeout(DEADLINE, found)
-            .await
-            .with_context(|| format!("`{line}` never showed {text}"))?
+        WAIT.poll(async || {
+            let shown = format!("{:?}", self.try_run(line).await?);
+            retry_unless(shown.contains(text), format!("no {text} in {shown}"))
+        })
+        .await
     }
 
     /// Waits for the next message of one of the default tenant's queues.
@@ -104,6 +79,10 @@ impl Node {
 
 fn url(queue: &str) -> String {
     format!("http://localhost/000000000000/{queue}")
+}
+
+pub fn key_file(server: &Server) -> PathBuf {
+    server.folder().join("sealing.key")
 }
 
 pub fn write_keys(file: &Path, keys: &[u8]) -> anyhow::Result<()> {
@@ -151,7 +130,7 @@ pub async fn serve(endpoint: &TcpListener, status: u16) -> anyhow::Result<Value>
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn no_path_of_a_message_leaves_its_text_in_the_volume() -> anyhow::Result<()> {
-    let node = Node::start(&[]).await?;
+    let node = start(&[]).await?;
     for queue in [
         "dead",
         "copies",
@@ -260,7 +239,7 @@ async fn no_path_of_a_message_leaves_its_text_in_the_volume() -> anyhow::Result<
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_opts_in_and_a_missing_key_raises_no_receive_count() -> anyhow::Result<()> {
-    let mut node = Node::start(&["--encryption-on-bootstrap", "false"]).await?;
+    let mut node = start(&["--encryption-on-bootstrap", "false"]).await?;
     node.run("queue create jobs").await?;
     node.run("send jobs earlier-text").await?;
     ensure!(node.run("queue show jobs").await?["Encrypted"] == false);
@@ -292,7 +271,7 @@ async fn a_cluster_opts_in_and_a_missing_key_raises_no_receive_count() -> anyhow
         );
     }
 
-    write_keys(&node.key_file, &[2, 1])?;
+    write_keys(&key_file(&node.server), &[2, 1])?;
     node.wait_for("cluster status", "code: 0").await?;
     for expected in ["earlier-text", MARKER] {
         let message = node.receive("jobs").await?;
@@ -306,7 +285,7 @@ async fn a_cluster_opts_in_and_a_missing_key_raises_no_receive_count() -> anyhow
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn a_rotation_erases_a_deleted_tenant_and_keeps_the_others() -> anyhow::Result<()> {
-    let mut node = Node::start(&[]).await?;
+    let mut node = start(&[]).await?;
     let allow = |action: &str| json!({ "Statement": [{ "Effect": "Allow", "Principal": "*", "Action": action }] });
     node.run("queue create jobs").await?;
     node.run("send jobs first").await?;
@@ -359,7 +338,7 @@ async fn a_rotation_erases_a_deleted_tenant_and_keeps_the_others() -> anyhow::Re
     );
     ensure!(erasure["encrypted_since"].is_null(), "{erasure}");
 
-    write_keys(&node.key_file, &[2, 1])?;
+    write_keys(&key_file(&node.server), &[2, 1])?;
     node.wait_for("encryption reseal", "SIGHUP").await?;
     node.restart_with(&[2, 1]).await?;
     let state = node.run("encryption reseal").await?;
@@ -386,7 +365,7 @@ async fn a_rotation_erases_a_deleted_tenant_and_keeps_the_others() -> anyhow::Re
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn a_new_data_key_is_wrapped_only_by_the_sealing_key_in_use() -> anyhow::Result<()> {
-    let mut node = Node::start(&[]).await?;
+    let mut node = start(&[]).await?;
     for line in [
         "queue create q",
         "send q first",
@@ -416,10 +395,8 @@ async fn a_new_data_key_is_wrapped_only_by_the_sealing_key_in_use() -> anyhow::R
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn a_restore_encrypts_a_plaintext_backup_but_claims_no_erasure_of_it() -> anyhow::Result<()> {
-    let (plain, node) = tokio::try_join!(
-        Node::start(&["--encryption-on-bootstrap", "false"]),
-        Node::start(&[])
-    )?;
+    let (plain, node) =
+        tokio::try_join!(start(&["--encryption-on-bootstrap", "false"]), start(&[]))?;
     let (folder, send) = (
         tempfile::tempdir()?,
         format!("send q {MARKER} --tenant acme"),
@@ -454,7 +431,7 @@ async fn a_restore_encrypts_a_plaintext_backup_but_claims_no_erasure_of_it() -> 
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn abandoning_a_lost_key_needs_consent_and_is_reported() -> anyhow::Result<()> {
-    let mut node = Node::start(&[]).await?;
+    let mut node = start(&[]).await?;
     node.run("queue create jobs").await?;
     node.run("send jobs lost").await?;
     let second = node.run("encryption rotate default").await?;
@@ -480,7 +457,7 @@ async fn abandoning_a_lost_key_needs_consent_and_is_reported() -> anyhow::Result
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn an_erased_tenant_stays_deleted_after_a_restore_from_before_its_erasure()
 -> anyhow::Result<()> {
-    let (mut source, mut target) = tokio::try_join!(Node::start(&[]), Node::start(&[]))?;
+    let (mut source, mut target) = tokio::try_join!(start(&[]), start(&[]))?;
     let folder = tempfile::tempdir()?;
     let location = folder.path().display();
     for line in [
@@ -511,7 +488,7 @@ async fn an_erased_tenant_stays_deleted_after_a_restore_from_before_its_erasure(
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn the_status_names_an_active_access_key_whose_sealing_key_is_missing() -> anyhow::Result<()>
 {
-    let mut node = Node::start(&[]).await?;
+    let mut node = start(&[]).await?;
     let key = node.run("key create default").await?;
     let id = key["access_key_id"].as_str().context("a key has an id")?;
     node.restart_with(&[2]).await?;
@@ -523,7 +500,7 @@ async fn the_status_names_an_active_access_key_whose_sealing_key_is_missing() ->
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn a_drill_does_not_advise_destroying_the_sealing_key_of_its_source() -> anyhow::Result<()> {
-    let (source, drill) = tokio::try_join!(Node::start(&[]), Node::start(&[]))?;
+    let (source, drill) = tokio::try_join!(start(&[]), start(&[]))?;
     let folder = tempfile::tempdir()?;
     let location = folder.path().display();
     for (node, tenant, command) in [(&source, "acme", "create"), (&drill, "local", "restore")] {
@@ -545,7 +522,7 @@ async fn a_drill_does_not_advise_destroying_the_sealing_key_of_its_source() -> a
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn a_target_whose_input_is_lost_gets_nothing_and_blocks_no_other() -> anyhow::Result<()> {
-    let mut node = Node::start(&[]).await?;
+    let mut node = start(&[]).await?;
     node.run(r#"bus put-rule default all EventPattern={"source":["a"]}"#)
         .await?;
     for (queue, input) in [("lost", "Input=1"), ("plain", "InputPath=$.source")] {

@@ -1,46 +1,30 @@
 //! How nodes begin and end: what they say while they wait, and what they hand over when they leave.
 
-use std::net::SocketAddr;
-use std::time::Duration;
-
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::Wanted;
-use hikyaku_cluster_tests::operator::operate;
+use hikyaku_cluster_tests::operator::{admins, operate};
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_test_support::wait::{Wait, retry, retry_unless};
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
 
-const DEADLINE: Duration = Duration::from_secs(120);
-
-fn admins<'a>(servers: impl IntoIterator<Item = &'a Server>) -> Vec<SocketAddr> {
-    servers.into_iter().map(Server::admin).collect()
-}
+const WAIT: Wait = Wait::for_secs(120).every_ms(200);
 
 /// The server that leads most, once every group is led; and how many groups that are.
 async fn most_led(servers: &[Server]) -> anyhow::Result<(usize, u64)> {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
+    WAIT.poll(async || {
         let nodes = admins(servers);
         let status = operate(&nodes, &["cluster", "status"]).await?;
         let listed = operate(&nodes, &["node", "list"]).await?.well()?;
+        retry_unless(status.code == 0, format!("{status:?}"))?;
         let leads = |server: &Server| {
             let mut nodes = listed.as_array().into_iter().flatten();
             let own = nodes.find(|node| node["address"] == server.peer_address().unwrap_or("?"));
             own.and_then(|node| node["leads"].as_u64()).unwrap_or(0)
         };
-        let most = servers
-            .iter()
-            .map(leads)
-            .enumerate()
-            .max_by_key(|(_, leads)| *leads);
-        if let Some((place, leads)) = most
-            && status.code == 0
-        {
-            return Ok((place, leads));
-        }
-        ensure!(Instant::now() < deadline, "{status:?}");
-        sleep(Duration::from_millis(200)).await;
-    }
+        let places = servers.iter().map(leads).enumerate();
+        places.max_by_key(|(_, leads)| *leads).context("no servers")
+    })
+    .await
 }
 
 async fn send(server: &Server) -> anyhow::Result<()> {
@@ -119,17 +103,13 @@ async fn a_node_that_waits_says_for_whom_and_is_founded_by_hand() -> anyhow::Res
         .context("it has peers")?
         .to_owned();
     let missing = format!("{missing} is unreachable");
-    let deadline = Instant::now() + DEADLINE;
-    let mut connection = loop {
-        if let Ok(mut connection) = servers[1].connect().await
-            && let Ok((503, text)) = connection.get("/readyz").await
-            && text.contains(&missing)
-        {
-            break connection;
-        }
-        ensure!(Instant::now() < deadline, "{}", servers[1].log_tail());
-        sleep(Duration::from_millis(50)).await;
-    };
+    let waiting = WAIT.poll(async || {
+        let mut connection = servers[1].connect().await.map_err(retry)?;
+        let (status, text) = connection.get("/readyz").await.map_err(retry)?;
+        retry_unless(status == 503 && text.contains(&missing), &text)?;
+        Ok(connection)
+    });
+    let mut connection = waiting.await.with_context(|| servers[1].log_tail())?;
     assert_eq!(connection.get("/livez").await?.0, 200);
     let refused = connection.create_queue("too-early", &[]).await;
     let refused = refused.err().context("nobody can create it yet")?;
@@ -156,14 +136,11 @@ async fn a_node_that_waits_says_for_whom_and_is_founded_by_hand() -> anyhow::Res
     for place in [0, 2] {
         servers[place].restart().await?;
     }
-    loop {
+    WAIT.poll(async || {
         let listed = operate(&node, &["node", "list"]).await?.well()?;
-        if listed.as_array().is_some_and(|nodes| nodes.len() == 3) {
-            break;
-        }
-        ensure!(Instant::now() < deadline, "{listed}");
-        sleep(Duration::from_millis(200)).await;
-    }
+        retry_unless(listed.as_array().map(Vec::len) == Some(3), &listed)
+    })
+    .await?;
     send(&servers[0]).await
 }
 

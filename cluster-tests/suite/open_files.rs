@@ -2,29 +2,27 @@
 
 use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
-use std::time::Duration;
 
 use anyhow::Context;
 use hikyaku_client::query::Form;
 use hikyaku_cluster_tests::process::{Server, binary};
+use hikyaku_test_support::wait::Wait;
 use tokio::net::TcpListener;
-use tokio::time::{sleep, timeout};
 
 const OPEN_FILES: usize = 96;
+const WAIT: Wait = Wait::for_secs(60).every_ms(50);
 
 /// Waits until most subscriptions wait for the budget, and checks that the node still stores messages.
 async fn assert_serves(server: &Server, queue: &str) -> anyhow::Result<()> {
     let mut connection = server.connect().await?;
-    loop {
+    WAIT.until("waiting subscriptions", async || {
         let (_, page) = connection.get("/metrics").await?;
         let waiting = page
             .lines()
             .find_map(|line| line.strip_prefix("hikyaku_webhook_waiting_subscriptions "));
-        if waiting.context("the metric is missing")?.parse::<usize>()? > OPEN_FILES * 3 / 4 {
-            break;
-        }
-        sleep(Duration::from_millis(50)).await;
-    }
+        Ok(waiting.context("the metric is missing")?.parse::<usize>()? > OPEN_FILES * 3 / 4)
+    })
+    .await?;
     let url = server.connect().await?.create_queue(queue, &[]).await?;
     connection.send_text(&url, "stored").await
 }
@@ -58,12 +56,11 @@ async fn hanging_endpoints_leave_descriptors_for_storage_and_clients() -> anyhow
         let open = std::fs::read_dir(format!("/proc/{}/fd", server.pid()))?.count();
         assert!(open < OPEN_FILES / 2, "{open} files are open");
     }
-    let patience = Duration::from_secs(60);
-    timeout(patience, assert_serves(&server, "before")).await??;
+    assert_serves(&server, "before").await?;
 
     server.kill()?;
     server.restart().await?;
-    timeout(patience, assert_serves(&server, "after")).await??;
+    assert_serves(&server, "after").await?;
     // A graceful shutdown writes checkpoints, which are new files.
     assert!(server.terminate().await?.success(), "{}", server.log_tail());
     Ok(())

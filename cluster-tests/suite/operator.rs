@@ -6,23 +6,25 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use hikyaku_chaos::client::Connection;
 use hikyaku_chaos::history::lines;
 use hikyaku_chaos::history_checker::Rule;
 use hikyaku_chaos::recorder::{Recorder, Target};
 use hikyaku_chaos::workload::{Consumption, Dial};
 use hikyaku_cluster_tests::assertions::{assert_exercised, assert_kept};
-use hikyaku_cluster_tests::operator::{Answer, operate};
+use hikyaku_cluster_tests::operator::{Answer, admins, operate};
 use hikyaku_cluster_tests::process::{self, Server};
 use hikyaku_cluster_tests::workload::{Client, Production, Progress};
+use hikyaku_test_support::wait::{Wait, retry, retry_unless};
 use serde_json::Value;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 /// For replicas to move, and for a queue to be emptied, on a slow machine.
 const DEADLINE: Duration = Duration::from_secs(240);
+const WAIT: Wait = Wait::for_secs(DEADLINE.as_secs()).every_ms(200);
 
 /// Messages of one producer between two looks at whether the test is done.
 const ROUND: usize = 100;
@@ -143,32 +145,22 @@ impl Load {
     }
 }
 
-fn admins<'a>(servers: impl IntoIterator<Item = &'a Server>) -> Vec<SocketAddr> {
-    servers.into_iter().map(Server::admin).collect()
-}
-
 fn addresses(servers: &[Server]) -> Vec<SocketAddr> {
     servers.iter().map(Server::address).collect()
 }
 
 /// Waits until the cluster is well, nothing moves, and every node has replicas.
 async fn settled(nodes: &[SocketAddr], count: usize) -> anyhow::Result<()> {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
+    let settled = WAIT.every_ms(500).poll(async || {
         let Answer { code, shown, said } = operate(nodes, &["cluster", "status"]).await?;
         let listed = operate(nodes, &["node", "list"]).await?.shown;
         let listed = listed.as_array().cloned().unwrap_or_default();
         let holds = |node: &Value| node["replicas"].as_u64().is_some_and(|it| it > 0);
         let whole = listed.len() == count && listed.iter().all(holds);
-        if code == 0 && shown["moving"] == 0 && whole {
-            return Ok(());
-        }
-        ensure!(
-            Instant::now() < deadline,
-            "not settled: {shown:#} {listed:#?} {said}"
-        );
-        sleep(Duration::from_millis(500)).await;
-    }
+        let state = format!("not settled: {shown:#} {listed:#?} {said}");
+        retry_unless(code == 0 && shown["moving"] == 0 && whole, state)
+    });
+    settled.await
 }
 
 /// Two nodes join three, then two of the three are taken out, the metadata's leader first: nothing is
@@ -273,14 +265,12 @@ async fn a_command_that_waits_is_patient_with_a_cluster_that_starts() -> anyhow:
     servers[0].launch()?;
     let nodes = [servers[0].admin()];
     let hasty = ["node", "drain", "127.0.0.1:1"];
-    let deadline = Instant::now() + DEADLINE;
-    let refused = loop {
+    let reached = WAIT.poll(async || {
         let answer = operate(&nodes, &hasty).await?;
-        ensure!(Instant::now() < deadline, "{answer:?}");
-        if !answer.said.contains("cannot reach") {
-            break answer;
-        }
-    };
+        retry_unless(!answer.said.contains("cannot reach"), &answer.said)?;
+        Ok(answer)
+    });
+    let refused = reached.await?;
     assert!(
         refused.said.contains("not part of a cluster yet"),
         "{refused:?}"
@@ -304,26 +294,19 @@ async fn a_silent_node_is_told_of() -> anyhow::Result<()> {
     let mut servers = Server::start_cluster(3).await?;
     settled(&admins(&servers), 3).await?;
     servers[0].kill()?;
-    let deadline = Instant::now() + DEADLINE;
     let silent = format!("at {} is unreachable", servers[0].peer_address().unwrap());
-    loop {
+    WAIT.poll(async || {
         let answer = operate(&[servers[1].admin()], &["cluster", "status"]).await?;
-        let troubles = answer.shown["troubles"]
-            .as_array()
-            .cloned()
-            .unwrap_or_default();
         // The others elect leaders meanwhile.
-        if let [trouble] = &*troubles {
-            assert!(
-                trouble.as_str().is_some_and(|it| it.contains(&silent)),
-                "{trouble}"
-            );
-            assert_eq!(answer.code, 3);
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "{answer:?}");
-        sleep(Duration::from_millis(200)).await;
-    }
+        let Some([trouble]) = answer.shown["troubles"].as_array().map(Vec::as_slice) else {
+            return Err(retry(&answer));
+        };
+        let is_named = trouble.as_str().is_some_and(|text| text.contains(&silent));
+        assert!(is_named, "{trouble}");
+        assert_eq!(answer.code, 3);
+        Ok(())
+    })
+    .await
 }
 
 /// Where a token is configured, nothing is answered without it.
@@ -377,17 +360,14 @@ async fn where_clients_speak_tls_operators_do() -> anyhow::Result<()> {
     server.logged("serving").await?;
     let nodes = [server.admin()];
     let status = ["cluster", "status"];
-    let deadline = Instant::now() + DEADLINE;
-    loop {
+    WAIT.poll(async || {
         let told = operate(&nodes, &[&status[..], &["--ca-file", &cert]].concat()).await?;
-        if told.code == 0 {
-            assert_eq!(told.shown["nodes"], 1);
-            break;
-        }
         // Until the node has founded its cluster.
-        ensure!(Instant::now() < deadline, "{told:?}");
-        sleep(Duration::from_millis(100)).await;
-    }
+        retry_unless(told.code == 0, format!("{told:?}"))?;
+        assert_eq!(told.shown["nodes"], 1);
+        Ok(())
+    })
+    .await?;
     let stranger = operate(&nodes, &[&status[..], &["--ca-file", &other]].concat()).await?;
     let plain = operate(&nodes, &status).await?;
     for answer in [stranger, plain] {

@@ -3,14 +3,13 @@
 use std::fs;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
-use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::operator::operate;
+use anyhow::Context;
+use hikyaku_cluster_tests::operator::{run, try_run};
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_test_support::wait::{Wait, retry, retry_unless};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair};
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
 
 const CLUSTER: &str = "orders.hikyaku";
 
@@ -22,7 +21,7 @@ const HOSTS: [Ipv4Addr; 3] = [
 
 const STRANGER: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 4);
 
-const DEADLINE: Duration = Duration::from_secs(120);
+const WAIT: Wait = Wait::for_secs(120).every_ms(200);
 
 /// An authority that signs certificates.
 struct Authority(CertifiedIssuer<'static, KeyPair>);
@@ -108,8 +107,7 @@ async fn start(authority: &Authority) -> anyhow::Result<(Vec<Server>, Vec<Files>
 
 /// How many nodes the cluster has, as the first one knows them, and under which names.
 async fn names(servers: &[Server]) -> anyhow::Result<Vec<String>> {
-    let listed = operate(&[servers[0].admin()], &["node", "list"]).await?;
-    let listed = listed.well()?;
+    let listed = run(&servers[0], "node list").await?;
     let listed = listed.as_array().context("a list")?.iter();
     let name = listed.map(|node| {
         Ok(node["certificate_name"]
@@ -121,21 +119,14 @@ async fn names(servers: &[Server]) -> anyhow::Result<Vec<String>> {
 }
 
 async fn known_as(servers: &[Server], expected: &[Ipv4Addr]) -> anyhow::Result<()> {
-    let deadline = Instant::now() + DEADLINE;
     let mut expected: Vec<String> = expected.iter().map(ToString::to_string).collect();
     expected.sort();
-    loop {
-        let found = names(servers).await;
-        if found.as_ref().is_ok_and(|found| {
-            let mut found = found.clone();
-            found.sort();
-            found == expected
-        }) {
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "{found:?} are not {expected:?}");
-        sleep(Duration::from_millis(200)).await;
-    }
+    WAIT.poll(async || {
+        let mut found = names(servers).await.map_err(retry)?;
+        found.sort();
+        retry_unless(found == expected, format!("{found:?} are not {expected:?}"))
+    })
+    .await
 }
 
 /// Three nodes form a cluster; one whose certificate is another authority's never meets them, nor does
@@ -222,17 +213,12 @@ async fn a_node_moves_with_a_certificate_for_its_old_name_too() -> anyhow::Resul
     servers[2].listen_to_peers_on(STRANGER)?;
     servers[2].restart().await?;
     let address = servers[2].peer_address().context("it has peers")?;
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        let listed = operate(&[servers[0].admin()], &["node", "list"]).await?;
-        let listed = listed.well()?;
-        let mut listed = listed.as_array().into_iter().flatten();
-        if listed.any(|node| node["address"] == address && node["answers"] == true) {
-            break;
-        }
-        ensure!(Instant::now() < deadline, "{}", servers[2].log_tail());
-        sleep(Duration::from_millis(200)).await;
-    }
+    let responds = WAIT.until("the moved node", async || {
+        let listed = run(&servers[0], "node list").await?;
+        let mut nodes = listed.as_array().into_iter().flatten();
+        Ok(nodes.any(|node| node["address"] == address && node["answers"] == true))
+    });
+    responds.await.with_context(|| servers[2].log_tail())?;
     // Without the one that has moved there is no majority any more.
     servers[0].kill()?;
     let mut moved = servers[2].connect().await?;
@@ -242,15 +228,12 @@ async fn a_node_moves_with_a_certificate_for_its_old_name_too() -> anyhow::Resul
 
 /// Waits until the first node's status has `text`.
 async fn status_has(servers: &[Server], text: &str) -> anyhow::Result<()> {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        let status = operate(&[servers[0].admin()], &["cluster", "status"]).await?;
-        if status.shown.to_string().contains(text) {
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "no {text} in {status:?}");
-        sleep(Duration::from_millis(200)).await;
-    }
+    WAIT.poll(async || {
+        let status = try_run(&servers[0], "cluster status").await?;
+        let has_text = status.shown.to_string().contains(text);
+        retry_unless(has_text, format!("no {text} in {status:?}"))
+    })
+    .await
 }
 
 /// Removing the old CA closes every peer connection, also between the two nodes that have new certificates.

@@ -5,11 +5,11 @@
 //! is gone), ends the processes and mounts it again. That needs root, so it runs only in CI and
 //! with `cargo test -p hikyaku-suite -- --ignored power`; `HIKYAKU_CUTS` says how often.
 
-use std::path::Path;
 use std::time::Duration;
 
 use anyhow::ensure;
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_test_support::wait::Wait;
 use tokio::time::sleep;
 
 use super::chaos::recording_clients::RecordingClients;
@@ -25,13 +25,10 @@ const BETWEEN: Duration = Duration::from_secs(4);
 
 /// Waits until the process is stopped: until then it may still be writing.
 async fn stopped(pid: u32) -> anyhow::Result<()> {
-    let state = || std::fs::read_to_string(Path::new("/proc").join(pid.to_string()).join("stat"));
-    let mut polls = 0..60_000;
-    while !state()?.contains(") T ") {
-        ensure!(polls.next().is_some(), "process {pid} does not stop");
-        sleep(Duration::from_millis(1)).await;
-    }
-    Ok(())
+    let path = format!("/proc/{pid}/stat");
+    let is_stopped = async || Ok(std::fs::read_to_string(&path)?.contains(") T "));
+    let wait = Wait::for_secs(150).every_ms(1);
+    wait.until("a stopped process", is_stopped).await
 }
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]

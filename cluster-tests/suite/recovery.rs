@@ -1,17 +1,15 @@
 //! Most volumes of a cluster are lost for good, and an operator has the rest go on.
 
 use std::fs;
-use std::time::Duration;
 
-use anyhow::ensure;
 use hikyaku_chaos::client::Wanted;
 use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use serde_json::json;
-use tokio::time::{Instant, sleep};
 
 /// For all that has to come back on a slow machine.
-const DEADLINE: Duration = Duration::from_secs(300);
+const WAIT: Wait = Wait::for_secs(300);
 
 const MESSAGES: usize = 30;
 
@@ -21,13 +19,12 @@ pub async fn caught_up(
     others: impl IntoIterator<Item = &Server>,
 ) -> anyhow::Result<()> {
     const APPLIED: &str = "hikyaku_raft_applied_index";
-    let deadline = Instant::now() + DEADLINE;
     for other in others {
         for (partition, index) in other.by_partition(APPLIED).await? {
-            while server.by_partition(APPLIED).await?.get(&partition) < Some(&index) {
-                ensure!(Instant::now() < deadline, "partition {partition} lags");
-                sleep(Duration::from_millis(100)).await;
-            }
+            WAIT.until(&format!("partition {partition}"), async || {
+                Ok(server.by_partition(APPLIED).await?.get(&partition) >= Some(&index))
+            })
+            .await?;
         }
     }
     Ok(())
@@ -51,11 +48,8 @@ async fn one_volume_of_three_carries_the_cluster_on() -> anyhow::Result<()> {
         server.launch()?;
     }
     let admin = [servers[2].admin()];
-    let deadline = Instant::now() + DEADLINE;
-    while servers[2].is_ready().await {
-        ensure!(Instant::now() < deadline, "ready without a majority");
-        sleep(Duration::from_millis(100)).await;
-    }
+    let has_noticed = async || Ok(!servers[2].is_ready().await);
+    WAIT.until("the loss of readiness", has_noticed).await?;
     let nodes = operate(&admin, &["node", "list"]).await?.well()?;
     let nodes = nodes.as_array().into_iter().flatten();
     let silent = nodes.filter(|node| node["answers"] == false);
@@ -96,8 +90,7 @@ async fn one_volume_of_three_carries_the_cluster_on() -> anyhow::Result<()> {
     let mut connection = servers[0].connect().await?;
     let url = connection.create_queue("orders", &[]).await?;
     let mut bodies = Vec::new();
-    while bodies.len() < MESSAGES {
-        ensure!(Instant::now() < deadline, "only {bodies:?} are there");
+    WAIT.poll(async || {
         let wanted = Wanted {
             max: 10,
             visibility_timeout: Some(600),
@@ -105,13 +98,16 @@ async fn one_volume_of_three_carries_the_cluster_on() -> anyhow::Result<()> {
         };
         let received = connection.receive(&url, wanted).await?;
         bodies.extend(received.into_iter().map(|it| it.body));
-    }
-    loop {
+        retry_unless(
+            bodies.len() >= MESSAGES,
+            format!("only {bodies:?} are there"),
+        )
+    })
+    .await?;
+    let recovered = WAIT.every_ms(1_000).poll(async || {
         let status = operate(&admin, &["cluster", "status"]).await?;
-        if status.code == 0 && status.shown["may_fail"] == 1 {
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "{status:?}");
-        sleep(Duration::from_secs(1)).await;
-    }
+        let is_redundant = status.code == 0 && status.shown["may_fail"] == 1;
+        retry_unless(is_redundant, format!("{status:?}"))
+    });
+    recovered.await
 }

@@ -11,7 +11,7 @@ use std::process::Command;
 
 use anyhow::ensure;
 use hikyaku_chaos::client::{Connection, Wanted};
-use hikyaku_cluster_tests::operator::operate;
+use hikyaku_cluster_tests::operator::{operate, run};
 use hikyaku_cluster_tests::process::Server;
 use sha2::{Digest, Sha256};
 
@@ -256,7 +256,7 @@ async fn a_cluster_of_format_level_7_opens_whole() -> anyhow::Result<()> {
     let servers = check_cluster("level-7-cluster.tar.gz").await?;
     waiting::healthy_at(&servers[0], 7).await?;
     tenancy::check(&servers[1]).await?;
-    let rejected = tenancy::run(&servers[2], "topic create news").await.err();
+    let rejected = run(&servers[2], "topic create news").await.err();
     ensure!(
         format!("{rejected:?}").contains("cluster finalize"),
         "{rejected:?}"

@@ -1,20 +1,16 @@
 //! Usage and the audit log across backups and restores of whole clusters.
 
-use std::time::Duration;
-
-use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::operator::operate;
+use anyhow::Context;
+use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::{Server, TIMEOUT};
+use hikyaku_test_support::wait::Wait;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 
-async fn run(server: &Server, arguments: &[&str]) -> anyhow::Result<Value> {
-    operate(&[server.admin()], arguments).await?.well()
-}
+const WAIT: Wait = Wait::for_secs(TIMEOUT.as_secs());
 
 /// The value at a JSON pointer in each record that a command lists.
-async fn list(server: &Server, arguments: &[&str], pointer: &str) -> anyhow::Result<Vec<Value>> {
-    let shown = run(server, arguments).await?;
+async fn list(server: &Server, line: &str, pointer: &str) -> anyhow::Result<Vec<Value>> {
+    let shown = run(server, line).await?;
     let records = shown.as_array().context("a list")?.iter();
     Ok(records
         .filter_map(|it| it.pointer(pointer))
@@ -24,11 +20,11 @@ async fn list(server: &Server, arguments: &[&str], pointer: &str) -> anyhow::Res
 
 /// The queues whose creation is in the audit log, and the number of creations in the usage.
 async fn creations(server: &Server) -> anyhow::Result<Value> {
-    let audit = ["audit", "--action", "CreateQueue"];
-    let usage = ["usage", "--granularity", "total"];
+    let audit = "audit --action CreateQueue";
+    let usage = "usage --granularity total";
     Ok(json!([
-        list(server, &audit, "/details/queue").await?,
-        list(server, &usage, "/requests_by_action/CreateQueue").await?,
+        list(server, audit, "/details/queue").await?,
+        list(server, usage, "/requests_by_action/CreateQueue").await?,
     ]))
 }
 
@@ -37,22 +33,20 @@ async fn cluster_with(queue: &str) -> anyhow::Result<Server> {
     let server = Server::start().await?;
     let input = json!({"QueueName": queue});
     server.connect().await?.call("CreateQueue", &input).await?;
-    let deadline = Instant::now() + TIMEOUT;
-    while creations(&server).await? != json!([[queue], [1]]) {
-        ensure!(Instant::now() < deadline, "the request is not recorded");
-        sleep(Duration::from_millis(100)).await;
-    }
+    let is_recorded = async || Ok(creations(&server).await? == json!([[queue], [1]]));
+    WAIT.until("the records", is_recorded).await?;
     Ok(server)
 }
 
 async fn back_up(server: &Server) -> anyhow::Result<String> {
     let location = server.folder().join("backups").display().to_string();
-    run(server, &["backup", "create", &location]).await?;
+    run(server, &format!("backup create {location}")).await?;
     Ok(location)
 }
 
 async fn restore(server: &Server, location: &str) -> anyhow::Result<Value> {
-    run(server, &["backup", "restore", location, "--skip-existing"]).await?;
+    let line = format!("backup restore {location} --skip-existing");
+    run(server, &line).await?;
     creations(server).await
 }
 

@@ -1,22 +1,20 @@
 //! Tenants and access keys, from an operator's command to what a client is answered by each node.
 
 use std::fs;
-use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use aws_sdk_sqs::Client;
 use aws_sdk_sqs::config::Credentials;
 use aws_sdk_sqs::config::retry::RetryConfig;
 use aws_sdk_sqs::error::ProvideErrorMetadata;
-use hikyaku_cluster_tests::operator::{Answer, operate};
+use hikyaku_cluster_tests::operator::{Answer, admins, operate};
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
 
 /// For what a second is promised, on a machine that does other things as well.
-const DEADLINE: Duration = Duration::from_secs(120);
+const WAIT: Wait = Wait::for_secs(120).every_ms(50);
 
 const REFUSED: Option<&str> = Some("InvalidClientTokenId");
 
@@ -58,8 +56,7 @@ impl Cluster {
     }
 
     async fn operate(&self, arguments: &[&str]) -> anyhow::Result<Answer> {
-        let admins: Vec<SocketAddr> = self.servers.iter().map(Server::admin).collect();
-        operate(&admins, arguments).await
+        operate(&admins(&self.servers), arguments).await
     }
 
     async fn key(&self, tenant: &str) -> anyhow::Result<Key> {
@@ -73,17 +70,13 @@ impl Cluster {
 
     /// Waits until every server answers the key so.
     async fn until_all(&self, key: &Key, code: Option<&str>) -> anyhow::Result<()> {
-        let begun = Instant::now();
         for server in &self.servers {
             let client = client(server, key);
-            loop {
-                let answered = answered(&client).await;
-                if answered.as_deref() == code {
-                    break;
-                }
-                ensure!(begun.elapsed() < DEADLINE, "{answered:?} and not {code:?}");
-                sleep(Duration::from_millis(10)).await;
-            }
+            let agrees = WAIT.every_ms(10).poll(async || {
+                let found = answered(&client).await;
+                retry_unless(found.as_deref() == code, format!("{found:?}, not {code:?}"))
+            });
+            agrees.await?;
         }
         Ok(())
     }
@@ -278,21 +271,18 @@ async fn a_deleted_tenant_leaves_nothing_and_its_id_is_not_given_again() -> anyh
     cluster
         .changed(&["tenant", "delete", "gone", "--yes"], &key, REFUSED)
         .await?;
-    let begun = Instant::now();
-    loop {
+    WAIT.poll(async || {
         let tenants = cluster
             .operate(&["tenant", "list", "--all"])
             .await?
             .well()?;
         let mut all = tenants.as_array().context("a list")?.iter();
         let gone = all.find(|it| it["tenant"] == id).context("it is known")?;
-        if gone["state"] == "deleted" {
-            ensure!(gone["queues"] == 0 && gone["keys"] == 0, "{gone}");
-            break;
-        }
-        ensure!(begun.elapsed() < DEADLINE, "{gone}");
-        sleep(Duration::from_millis(50)).await;
-    }
+        retry_unless(gone["state"] == "deleted", gone)?;
+        ensure!(gone["queues"] == 0 && gone["keys"] == 0, "{gone}");
+        Ok(())
+    })
+    .await?;
     let again = cluster.operate(&create).await?;
     ensure!(
         again.code == 1 && again.said.contains("never reused"),

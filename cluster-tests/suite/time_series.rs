@@ -2,30 +2,29 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, ensure};
+use anyhow::Context;
 use hikyaku_cluster_tests::process::{Server, connect};
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 const ORDERS: &str = "series/hour/queues/default/orders";
 const TENANT: &str = "series/hour/tenants/default";
+const WAIT: Wait = Wait::for_secs(90).every_ms(500);
 
 async fn read_when(
     server: &Server,
     path: &str,
     holds: impl Fn(&Value) -> bool,
 ) -> anyhow::Result<Value> {
-    let deadline = Instant::now() + Duration::from_secs(90);
     let mut admin = connect(server.admin()).await?;
-    loop {
+    WAIT.poll(async || {
         let (status, text) = admin.get(&format!("/console/api/{path}")).await?;
-        let response = serde_json::from_str(&text)?;
-        if status == 200 && holds(&response) {
-            return Ok(response);
-        }
-        ensure!(Instant::now() < deadline, "{path}: {text}");
-        sleep(Duration::from_millis(500)).await;
-    }
+        let response: Value = serde_json::from_str(&text)?;
+        retry_unless(status == 200 && holds(&response), format!("{path}: {text}"))?;
+        Ok(response)
+    })
+    .await
 }
 
 fn list(value: &Value) -> impl Iterator<Item = &Value> {

@@ -1,23 +1,15 @@
 //! What the CLI says about subscriptions that only SNS requests can make or confirm.
 
-use std::time::Duration;
-
 use anyhow::{Context, ensure};
 use hikyaku_client::query::Form;
-use hikyaku_cluster_tests::operator::{Answer, operate};
+use hikyaku_cluster_tests::operator::{run, try_run};
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use tokio::net::TcpListener;
-use tokio::time::{sleep, timeout};
 
 use crate::encryption::serve;
 
-async fn try_run(server: &Server, line: &str) -> anyhow::Result<Answer> {
-    operate(&[server.admin()], &line.split(' ').collect::<Vec<_>>()).await
-}
-
-async fn run(server: &Server, line: &str) -> anyhow::Result<serde_json::Value> {
-    try_run(server, line).await?.well().context(line.to_owned())
-}
+const WAIT: Wait = Wait::for_secs(60);
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn another_tenants_subscription_is_named_and_left_unchanged() -> anyhow::Result<()> {
@@ -109,17 +101,13 @@ async fn a_full_buffer_hides_no_error_of_its_endpoint() -> anyhow::Result<()> {
     }
     run(&server, "publish news {}").await?;
 
-    let explained = async {
-        loop {
-            let shown = run(&server, "topic show news").await?;
-            let error = shown["Subscriptions"][0]["LastError"]["Message"].to_string();
-            if error.contains("500") && error.contains("buffer is full") {
-                return anyhow::Ok(());
-            }
-            sleep(Duration::from_millis(100)).await;
-        }
-    };
-    timeout(Duration::from_secs(60), explained).await??;
+    WAIT.poll(async || {
+        let shown = run(&server, "topic show news").await?;
+        let error = shown["Subscriptions"][0]["LastError"]["Message"].to_string();
+        let is_explained = error.contains("500") && error.contains("buffer is full");
+        retry_unless(is_explained, error)
+    })
+    .await?;
     for line in [
         "topic delete news",
         &format!("topic unsubscribe news {url}"),

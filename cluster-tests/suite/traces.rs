@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_test_support::wait::{Wait, retry};
 use opentelemetry_proto::tonic::collector::trace::v1::trace_service_server::{
     TraceService, TraceServiceServer,
 };
@@ -19,7 +19,6 @@ use opentelemetry_proto::tonic::trace::v1::Span;
 use serde_json::json;
 use tokio::net::{TcpListener, TcpSocket};
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
 use tonic::transport::server::TcpIncoming;
 use tonic::{Request, Response, Status};
 
@@ -27,7 +26,7 @@ use tonic::{Request, Response, Status};
 const TRACE: &str = "4bf92f3577b34da6a3ce929d0e0e4736";
 const CLIENT: u64 = 0x00f0_67aa_0ba9_02b7;
 
-const DEADLINE: Duration = Duration::from_secs(60);
+const WAIT: Wait = Wait::for_secs(60).every_ms(50);
 
 /// A span, and the process that sent it.
 #[derive(Clone, Debug)]
@@ -95,20 +94,15 @@ impl Collector {
 
     /// Waits for a span of this name with this parent, from a process that took the request to its end.
     async fn child_of(&self, parent: &[u8], name: &str) -> anyhow::Result<Exported> {
-        let deadline = Instant::now() + DEADLINE;
-        loop {
+        WAIT.poll(async || {
             let kept = self.0.lock().expect("no panic under this lock").clone();
             let mut children = kept.iter().filter(|it| it.span.parent_span_id == parent);
             let is_done = |it: &&Exported| it.span.status.as_ref().is_none_or(|it| it.code != 2);
-            if let Some(found) = children.find(|it| it.span.name == name && is_done(it)) {
-                return Ok(found.clone());
-            }
-            ensure!(
-                Instant::now() < deadline,
-                "no {name} in {parent:?}: {kept:?}"
-            );
-            sleep(Duration::from_millis(50)).await;
-        }
+            let found = children.find(|child| child.span.name == name && is_done(child));
+            let missing = || retry(format_args!("no {name} in {parent:?}: {kept:?}"));
+            found.cloned().ok_or_else(missing)
+        })
+        .await
     }
 }
 
@@ -199,18 +193,14 @@ async fn requests_go_on_without_their_collector() -> anyhow::Result<()> {
     let mut client = server.connect().await?;
     let url = client.create_queue("orders", &[]).await?;
     let body = json!({ "QueueUrl": url, "MessageBody": "hello" });
-    let deadline = Instant::now() + DEADLINE;
-    loop {
+    WAIT.until("a dropped span", async || {
         client.call("SendMessage", &body).await?;
         let (_, metrics) = client.get("/metrics").await?;
         let name = "\nhikyaku_trace_spans_dropped_total ";
         let dropped = metrics.split(name).nth(1).context("no metric")?;
-        if !dropped.starts_with("0\n") {
-            break;
-        }
-        ensure!(Instant::now() < deadline, "nothing was dropped");
-        sleep(Duration::from_millis(20)).await;
-    }
+        Ok(!dropped.starts_with("0\n"))
+    })
+    .await?;
     ensure!(server.terminate().await?.success());
     Ok(())
 }

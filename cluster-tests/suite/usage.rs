@@ -12,11 +12,12 @@ use aws_sdk_sqs::types::QueueAttributeName;
 use hikyaku_chaos::client::{CallError, Connection};
 use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::{Server, connect};
+use hikyaku_test_support::wait::{Wait, retry, retry_unless};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
-const DEADLINE: Duration = Duration::from_secs(60);
+const WAIT: Wait = Wait::for_secs(60);
 
 const QUEUES: [&str; 2] = ["orders", "orders.fifo"];
 
@@ -172,15 +173,12 @@ async fn usage(server: &Server) -> anyhow::Result<Counts> {
 
 /// Waits until the usage satisfies a condition. The query fails until a new cluster is finalized.
 async fn usage_when(server: &Server, is_met: impl Fn(&Counts) -> bool) -> anyhow::Result<Counts> {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
-        let usage = usage(server).await;
-        if usage.as_ref().is_ok_and(&is_met) {
-            return usage;
-        }
-        ensure!(Instant::now() < deadline, "unexpected usage: {usage:#?}");
-        sleep(Duration::from_millis(100)).await;
-    }
+    WAIT.poll(async || {
+        let counts = usage(server).await.map_err(retry)?;
+        retry_unless(is_met(&counts), format!("unexpected usage: {counts:#?}"))?;
+        Ok(counts)
+    })
+    .await
 }
 
 /// Three nodes and a router, finalized.

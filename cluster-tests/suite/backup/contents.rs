@@ -4,7 +4,7 @@ use anyhow::ensure;
 use hikyaku_client::query::Form;
 use serde_json::json;
 
-use super::node::{Node, text, until};
+use super::node::{Node, WAIT, text};
 
 /// The queues whose messages do not change with time.
 pub const LASTING: [&str; 4] = ["work", "dead", "orders.fifo", "own --tenant acme"];
@@ -68,7 +68,7 @@ async fn fill_dead_letters(node: &Node) -> anyhow::Result<()> {
         receive(node, "work").await?;
         Ok(node.count("dead").await? == 2)
     };
-    until("dead letters", are_dead).await?;
+    WAIT.until("dead letters", are_dead).await?;
     node.run("message move dead --find redriven").await?;
     receive(node, "work").await
 }

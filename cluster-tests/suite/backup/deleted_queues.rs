@@ -9,7 +9,7 @@ use hikyaku_proto::admin::admin_client::AdminClient;
 use serde_json::json;
 use tonic::transport::Channel;
 
-use super::node::{Node, bodies, until};
+use super::node::{Node, WAIT, bodies};
 
 /// When the backlog of the deleted queue reaches the dead-letter queue.
 #[derive(Clone, Copy, PartialEq)]
@@ -91,7 +91,7 @@ async fn delete_subscriber(node: &Node) -> anyhow::Result<()> {
         "tenant limits default --stored-bytes unlimited",
     ])
     .await?;
-    until("the dead letters", async || {
+    WAIT.until("the dead letters", async || {
         Ok(node.count("dead.fifo").await? == 3)
     })
     .await
@@ -128,7 +128,7 @@ async fn build_backlog(node: &Node) -> anyhow::Result<()> {
         ]);
     node.server.connect().await?.query(subscribe).await?;
     let send = json!({ "QueueUrl": "http://localhost/000000000000/filler", "MessageBody": "text" });
-    until("the limit", async || {
+    WAIT.until("the limit", async || {
         Ok(node.call("SendMessage", send.clone()).await.is_err())
     })
     .await?;

@@ -18,7 +18,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::contents::{LASTING, UNDELIVERED, fill};
-use super::node::{Node, bodies, text, until};
+use super::node::{Node, WAIT, bodies, text};
 
 /// All that must be equal in both clusters, each with its command.
 async fn describe(node: &Node) -> anyhow::Result<Vec<(String, Value)>> {
@@ -111,7 +111,7 @@ async fn check_topic(node: &Node) -> anyhow::Result<()> {
     ])
     .await?;
     let has_all = async || Ok(node.count("subscriber").await? >= 3);
-    until("a delivery", has_all).await?;
+    WAIT.until("a delivery", has_all).await?;
     let messages = node.messages("subscriber").await?;
     assert_eq!(bodies(&messages), [&UNDELIVERED[..], &["third"]].concat());
     Ok(())
@@ -174,7 +174,7 @@ async fn a_notification_that_waits_for_its_endpoint_is_delivered_after_a_restore
         let subscription = &topic["Subscriptions"][0];
         Ok(subscription["Delivered"] == 1 && subscription["Backlog"] == 0)
     };
-    until("an empty buffer", is_counted).await?;
+    WAIT.until("an empty buffer", is_counted).await?;
 
     let paused = &drill.run("topic show hooks").await?["Subscriptions"][0];
     ensure!(

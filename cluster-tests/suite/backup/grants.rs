@@ -21,7 +21,7 @@ use tempfile::TempDir;
 
 use super::lineage::back_up;
 use super::model::seeds;
-use super::node::{Node, text, until};
+use super::node::{Node, WAIT, text};
 use crate::web_identity::fixture::start_cluster;
 use kinds::{Entry, OWNER};
 
@@ -51,7 +51,7 @@ async fn start(nodes: usize) -> Result<(Vec<Node>, Node)> {
     servers.push(Server::routing(&servers)?);
     let mut nodes = start_cluster(servers).await?;
     let router = nodes.pop().context("a router")?;
-    until("encryption", async || {
+    WAIT.until("encryption", async || {
         Ok(router.try_run("encryption status").await?.shown["enabled"] == true)
     })
     .await?;
@@ -145,7 +145,7 @@ impl Model {
             .run(&format!("tenant delete {OWNER} --yes"))
             .await?;
         let show = format!("tenant show {}", text(&deleted, "tenant")?);
-        until("the deletion", async || {
+        WAIT.until("the deletion", async || {
             Ok(self.router.run(&show).await?["state"] == "deleted")
         })
         .await?;
@@ -206,7 +206,7 @@ impl Model {
                     .code
                     == 0)
         };
-        until("the recovery", recover).await?;
+        WAIT.until("the recovery", recover).await?;
         self.await_revocations(2).await
     }
 
@@ -217,7 +217,7 @@ impl Model {
             result = kinds::check(&self.nodes[node], &self.ledger).await;
             Ok(result.is_ok())
         };
-        let waited = until("the revocations", agrees).await;
+        let waited = WAIT.until("the revocations", agrees).await;
         result.and(waited)
     }
 }

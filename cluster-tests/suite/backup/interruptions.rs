@@ -7,7 +7,7 @@ use anyhow::{Context, ensure};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::{Value, json};
 
-use super::node::{Node, rejected, text, until};
+use super::node::{Node, WAIT, rejected, text};
 
 /// Whether there is a complete file in or below a folder. The name of an incomplete one has a `#`.
 fn has_file(path: &Path) -> bool {
@@ -30,7 +30,8 @@ async fn a_backup_reuses_what_a_killed_one_and_a_complete_one_wrote() -> anyhow:
     // Two packs.
     node.fill("q", 32, 250_000).await?;
     let mut killed = node.spawn_backup("create --rate 2", &location)?;
-    until("a pack", async || Ok(has_file(&location.join("indexes")))).await?;
+    WAIT.until("a pack", async || Ok(has_file(&location.join("indexes"))))
+        .await?;
     killed.kill().await?;
     assert_eq!(node.backup("list", &location).await?, json!([]));
 
@@ -53,7 +54,8 @@ async fn a_killed_restore_rejects_sends_and_resumes_without_duplicates() -> anyh
 
     // After its first 2 MiB, it waits for 40 s.
     let mut killed = target.spawn_backup("restore --rate 0.05", &location)?;
-    until("messages", async || Ok(target.count(QUEUES[1]).await? > 0)).await?;
+    WAIT.until("messages", async || Ok(target.count(QUEUES[1]).await? > 0))
+        .await?;
     killed.kill().await?;
     ensure!(target.count(QUEUES[1]).await? < 24);
     rejected(&target.try_run("send a new").await?, "restore")?;
@@ -115,7 +117,8 @@ async fn prune_breaks_neither_a_kept_backup_nor_a_running_one() -> anyhow::Resul
     // The running backup relies on a pack whose only backup is deleted meanwhile.
     node.fill("new", 10, 20_000).await?;
     let mut running = node.spawn_backup("create --rate 0.1", &location)?;
-    until("a lease", async || Ok(has_file(&location.join("leases")))).await?;
+    WAIT.until("a lease", async || Ok(has_file(&location.join("leases"))))
+        .await?;
     let pid = running.id().and_then(|it| Pid::from_raw(it.cast_signed()));
     let pid = pid.context("it runs")?;
     kill_process(pid, Signal::STOP)?;

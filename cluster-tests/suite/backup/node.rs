@@ -3,24 +3,24 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::Outgoing;
-use hikyaku_cluster_tests::operator::{Answer, operate};
+use hikyaku_cluster_tests::operator::{Answer, run, try_run};
 use hikyaku_cluster_tests::process::{Server, binary};
+use hikyaku_test_support::wait::Wait;
 use serde_json::{Value, json};
 use tokio::process::{Child, Command};
-use tokio::time::{Instant, sleep};
 
-const DEADLINE: Duration = Duration::from_secs(90);
+pub const WAIT: Wait = Wait::for_secs(90).every_ms(25);
 
-/// All have the same sealing key.
+/// A server that commands are run against.
 pub struct Node {
     pub server: Server,
 }
 
 impl Node {
+    /// All nodes that start this way have the same sealing key.
     pub async fn start(partitions: u32) -> anyhow::Result<Self> {
         let mut server = Server::alone(&["--cluster-partitions", &partitions.to_string()])?;
         let key = server.folder().join("sealing.key");
@@ -28,13 +28,17 @@ impl Node {
         server.argue(&["--auth-sealing-key-file", &key.display().to_string()]);
         server.argue(&["--topics-allowed-networks", "127.0.0.0/8"]);
         server.restart().await?;
-        let node = Self { server };
+        Self::finalized(server).await
+    }
+
+    /// Waits until a running server has the latest format level.
+    pub async fn finalized(server: Server) -> anyhow::Result<Self> {
         let is_finalized = async || {
-            let status = node.try_run("cluster status").await?;
+            let status = try_run(&server, "cluster status").await?;
             Ok(status.shown["finalize_pending"] == false)
         };
-        until("the latest format level", is_finalized).await?;
-        Ok(node)
+        WAIT.until("the latest format level", is_finalized).await?;
+        Ok(Self { server })
     }
 
     /// The directory for its backups.
@@ -43,12 +47,11 @@ impl Node {
     }
 
     pub async fn try_run(&self, line: &str) -> anyhow::Result<Answer> {
-        let arguments: Vec<_> = line.split_whitespace().collect();
-        operate(&[self.server.admin()], &arguments).await
+        try_run(&self.server, line).await
     }
 
     pub async fn run(&self, line: &str) -> anyhow::Result<Value> {
-        self.try_run(line).await?.well().context(line.to_owned())
+        run(&self.server, line).await
     }
 
     pub async fn run_all(&self, lines: &[&str]) -> anyhow::Result<()> {
@@ -145,17 +148,5 @@ pub fn text<'a>(value: &'a Value, field: &str) -> anyhow::Result<&'a str> {
 pub fn rejected(answer: &Answer, text: &str) -> anyhow::Result<()> {
     let has_text = answer.said.contains(text) || answer.shown.to_string().contains(text);
     ensure!(answer.code != 0 && has_text, "no {text:?} in {answer:?}");
-    Ok(())
-}
-
-pub async fn until(
-    what: &str,
-    mut holds: impl AsyncFnMut() -> anyhow::Result<bool>,
-) -> anyhow::Result<()> {
-    let deadline = Instant::now() + DEADLINE;
-    while !holds().await? {
-        ensure!(Instant::now() < deadline, "timed out waiting for {what}");
-        sleep(Duration::from_millis(25)).await;
-    }
     Ok(())
 }

@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 
 use super::identities::{KEYS, create_issuer};
 use super::lineage::back_up;
-use super::node::{Node, text, until};
+use super::node::{Node, WAIT, text};
 use super::unfinished::interrupt_restore;
 use crate::encryption::serve;
 use crate::web_identity::fixture::{Fixture, send};
@@ -193,7 +193,7 @@ async fn a_rollback_does_not_bring_back_revoked_sessions() -> Result<()> {
     server.place(image);
     server.restart().await?;
     let node = fixture.processes.first().context("a node")?;
-    until("the revocation", async || {
+    WAIT.until("the revocation", async || {
         Ok(send(node, &session).await?.starts_with("403"))
     })
     .await?;

@@ -8,7 +8,7 @@ use hikyaku_proto::admin::admin_client::AdminClient;
 use serde_json::{Value, json};
 use tonic::transport::Channel;
 
-use super::node::{Node, bodies, rejected, until};
+use super::node::{Node, WAIT, bodies, rejected};
 use super::unfinished::interrupt_restore;
 
 const FUTURE: &str = "at(2100-01-01T00:00:00)";
@@ -109,7 +109,8 @@ pub async fn fill(node: &Node) -> anyhow::Result<()> {
         "ScheduleExpression=cron(0 0 1 1 ? 2100)",
     ];
     operate(&[node.server.admin()], &scheduled).await?.well()?;
-    until("the tick", async || Ok(node.count("ticks").await? == 1)).await
+    WAIT.until("the tick", async || Ok(node.count("ticks").await? == 1))
+        .await
 }
 
 async fn first_rule(node: &Node, bus: &str) -> anyhow::Result<Value> {
@@ -153,11 +154,12 @@ async fn schedules_and_rules_survive_a_resumed_restore_and_a_second_one() -> any
         assert_eq!(target.run(line).await?, source.run(line).await?);
     }
     let has_timer = async || Ok(first_rule(&target, "default").await?["NextTick"].is_u64());
-    until("the rule's timer", has_timer).await?;
+    WAIT.until("the rule's timer", has_timer).await?;
     target
         .run("bus send shop {} --source till --detail-type paid")
         .await?;
-    until("the event", async || Ok(target.count("ticks").await? == 2)).await?;
+    WAIT.until("the event", async || Ok(target.count("ticks").await? == 2))
+        .await?;
     assert_eq!(bodies(&target.messages("ticks").await?), ["done", "{}"]);
 
     let location = &target.location();

@@ -3,7 +3,7 @@
 use anyhow::ensure;
 use serde_json::Value;
 
-use super::node::{Node, bodies, rejected, text, until};
+use super::node::{Node, WAIT, bodies, rejected, text};
 
 async fn names(node: &Node, list: &str, field: &str) -> anyhow::Result<Vec<Value>> {
     let shown = node.run(list).await?;
@@ -68,7 +68,7 @@ async fn one_tenant_is_restored_and_a_deleted_one_only_by_its_name() -> anyhow::
     source.run("tenant delete acme --yes").await?;
     let show = format!("tenant show {}", text(&acme, "tenant")?);
     let is_deleted = async || Ok(source.run(&show).await?["state"] == "deleted");
-    until("the deletion", is_deleted).await?;
+    WAIT.until("the deletion", is_deleted).await?;
     let restored = source.backup("restore --skip-existing", &location).await?;
     let warnings = restored["warnings"].to_string();
     ensure!(warnings.contains("tenant acme is deleted"), "{restored}");

@@ -1,18 +1,18 @@
 //! The commands and configuration files on the pages work as they stand there.
 
 use std::fs;
-use std::net::SocketAddr;
 use std::os::unix::fs::symlink;
 use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::operator::operate;
+use hikyaku_cluster_tests::operator::{admins, operate};
 use hikyaku_cluster_tests::process::{Server, binary};
 use hikyaku_server::Loaded;
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use tempfile::TempDir;
 use tokio::process::Command;
-use tokio::time::{sleep, timeout};
+use tokio::time::timeout;
 
 use super::{Block, Page, manual};
 
@@ -23,6 +23,7 @@ const NODE: &str = "NODE";
 
 /// For all commands of a page together; a node loses its replicas meanwhile.
 const DEADLINE: Duration = Duration::from_secs(400);
+const WAIT: Wait = Wait::for_secs(DEADLINE.as_secs());
 
 /// What becomes of a block of shell commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,19 +88,18 @@ pub(super) async fn run(page: &Page, script: &str, folder: &TempDir) -> anyhow::
 
 /// Waits until a new cluster has no problem, and the node at this address its share of the replicas.
 async fn settled(servers: &[Server], address: &str) -> anyhow::Result<()> {
-    let admins: Vec<SocketAddr> = servers.iter().map(Server::admin).collect();
-    loop {
+    let admins = admins(servers);
+    WAIT.poll(async || {
         let nodes = operate(&admins, &["node", "list"]).await?.shown;
         // Read second: before the first move begins, nothing is moving either.
         let status = operate(&admins, &["cluster", "status"]).await?;
         let mut nodes = nodes.as_array().into_iter().flatten();
         let node = nodes.find(|node| node["address"] == address);
         let has_replicas = node.is_some_and(|node| node["replicas"] != 0);
-        if status.code == 0 && status.shown["moving"] == 0 && has_replicas {
-            return Ok(());
-        }
-        sleep(Duration::from_millis(100)).await;
-    }
+        let is_settled = status.code == 0 && status.shown["moving"] == 0 && has_replicas;
+        retry_unless(is_settled, format!("{status:?}"))
+    })
+    .await
 }
 
 #[tokio::test(crate = "seeded")]
@@ -136,10 +136,7 @@ async fn commands_for_a_cluster_work() -> anyhow::Result<()> {
         let servers = Server::start_cluster(3).await?;
         let joined = Server::start_joining(&servers).await?;
         let node = joined.peer_address().context("a node has an address")?;
-        let settled = settled(&servers, node);
-        timeout(DEADLINE, settled)
-            .await
-            .context("the cluster has problems")??;
+        settled(&servers, node).await?;
         let admin = servers[0].admin();
         let script = script.replace(OPERATORS, &admin.to_string());
         let script = script.replace(NODE, node);

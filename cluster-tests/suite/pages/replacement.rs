@@ -2,19 +2,18 @@
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
-use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::Wanted;
 use hikyaku_cluster_tests::operator::operate;
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use serde_json::Value;
-use tokio::time::{Instant, sleep};
 
 use super::{Page, commands};
 
 /// For each wait, on a slow machine.
-const DEADLINE: Duration = Duration::from_secs(300);
+const WAIT: Wait = Wait::for_secs(300).every_ms(250);
 
 /// Repeats a command until its output is as expected.
 async fn wait_for(
@@ -22,15 +21,11 @@ async fn wait_for(
     command: [&str; 2],
     is_expected: impl Fn(&Value) -> bool,
 ) -> anyhow::Result<()> {
-    let deadline = Instant::now() + DEADLINE;
-    loop {
+    WAIT.poll(async || {
         let response = operate(&[admin], &command).await?;
-        if is_expected(&response.shown) {
-            return Ok(());
-        }
-        ensure!(Instant::now() < deadline, "{response:?}");
-        sleep(Duration::from_millis(250)).await;
-    }
+        retry_unless(is_expected(&response.shown), format!("{response:?}"))
+    })
+    .await
 }
 
 async fn tolerates_a_failure(admin: SocketAddr) -> anyhow::Result<()> {
@@ -116,9 +111,7 @@ async fn a_node_of_three_is_replaced_on_its_host_and_on_a_new_one() -> anyhow::R
     servers[0].terminate().await?;
     servers[1].ready().await?;
     let mut connection = servers[1].connect().await?;
-    let deadline = Instant::now() + DEADLINE;
-    while !unreceived.is_empty() {
-        ensure!(Instant::now() < deadline, "lost: {unreceived:?}");
+    WAIT.poll(async || {
         let wanted = Wanted {
             max: 10,
             visibility_timeout: Some(600),
@@ -127,6 +120,7 @@ async fn a_node_of_three_is_replaced_on_its_host_and_on_a_new_one() -> anyhow::R
         for message in connection.receive(&url, wanted).await? {
             assert!(unreceived.remove(&message.body), "{}", message.body);
         }
-    }
-    Ok(())
+        retry_unless(unreceived.is_empty(), format!("lost: {unreceived:?}"))
+    })
+    .await
 }

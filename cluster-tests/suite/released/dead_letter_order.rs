@@ -6,11 +6,11 @@ use std::ops::Range;
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::{Connection, Wanted};
 use hikyaku_client::query::Form;
+use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
 use serde_json::json;
 
-use super::tenancy::run;
-use super::waiting::until;
+use super::waiting::WAIT;
 
 const GROUPS: u32 = 6;
 const BACKLOG: u32 = 3 * GROUPS;
@@ -107,10 +107,10 @@ async fn the_backlog_of_a_deleted_queue_and_later_messages_keep_their_group_orde
     Server::restart_all(&mut servers).await?;
     let server = &servers[0];
     let is_finalized = async || {
-        (run(server, "cluster status").await)
-            .is_ok_and(|status| status["finalize_pending"] == false)
+        let status = run(server, "cluster status").await;
+        Ok(status.is_ok_and(|status| status["finalize_pending"] == false))
     };
-    until("the latest format level", is_finalized).await?;
+    WAIT.until("the latest format level", is_finalized).await?;
     for line in [
         "tenant create acme",
         "queue create ballast",

@@ -1,11 +1,9 @@
 //! What format level 13 adds to a fixture: a bus, rules, schedules and a debounced message.
 
 use anyhow::ensure;
-use hikyaku_cluster_tests::operator::operate;
+use hikyaku_cluster_tests::operator::{operate, run};
 use hikyaku_cluster_tests::process::Server;
 use serde_json::json;
-
-use super::tenancy::run;
 
 /// The start of 2150 in UTC, in ms. No check depends on the fixture's age before then.
 const FAR_TICK_MS: u64 = 5_680_281_600_000;

@@ -1,9 +1,8 @@
 //! What format level 16 adds to a fixture: the record of a deleted token, and an encrypted input of a target.
 
 use anyhow::ensure;
+use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
-
-use super::tenancy::run;
 
 /// A backup from before the deletion, beside the volumes.
 fn location(server: &Server) -> String {

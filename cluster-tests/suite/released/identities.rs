@@ -3,10 +3,9 @@
 use std::fs;
 
 use anyhow::ensure;
+use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
 use serde_json::json;
-
-use super::tenancy::run;
 
 const KEYS: &str = r#"{"keys":[{"kid":"first","kty":"OKP","crv":"Ed25519","x":"9pI68Fy4LzMdQ5HQ14uWCxPZvJnr_gNwOGStgGvx9wA"}]}"#;
 

@@ -14,7 +14,7 @@ use hikyaku_cluster_tests::process::Server;
 use serde_json::{Value, json};
 
 use super::queue_url::url;
-use super::waiting::until;
+use super::waiting::WAIT;
 
 const JOBS: &str = "old-jobs";
 const EXPIRED: &str = "old-expired";
@@ -95,8 +95,11 @@ async fn fill_jobs(connection: &mut Connection) -> anyhow::Result<()> {
             connection.call("ReceiveMessage", &receive).await?;
         }
     }
-    let has_expired = async || (connection.counts(&expired).await).is_ok_and(|it| it.visible == 1);
-    until("a dead letter", has_expired).await
+    let has_expired = async || {
+        let counts = connection.counts(&expired).await;
+        Ok(counts.is_ok_and(|counts| counts.visible == 1))
+    };
+    WAIT.until("a dead letter", has_expired).await
 }
 
 /// Starts the replay that is running when the fixture is written.

@@ -1,9 +1,10 @@
 //! What format level 15 adds to a fixture: past plans, and a deleted tenant with erased labels.
 
 use anyhow::ensure;
+use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
 
-use super::tenancy::{SINCE, run};
+use super::tenancy::SINCE;
 
 pub async fn fill(server: &Server) -> anyhow::Result<()> {
     for command in [

@@ -1,9 +1,8 @@
 //! What format level 10 adds to a fixture: encrypted messages, and a queue that was restored from a backup.
 
 use anyhow::ensure;
+use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
-
-use super::tenancy::run;
 
 /// Messages are encrypted only from here on: the large ones would not compress.
 pub async fn fill(server: &Server) -> anyhow::Result<()> {

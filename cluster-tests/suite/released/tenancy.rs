@@ -3,20 +3,15 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::operator::operate;
+use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
-use serde_json::{Value, json};
+use serde_json::json;
 
 /// Before any fixture was written.
 pub const SINCE: &str = "2026-01-01";
 
 /// Usage is listed for 90 days by the wall clock, so an older fixture shows only that of the test's own requests.
 pub const USAGE_LISTED_FOR: Duration = Duration::from_hours(89 * 24);
-
-pub async fn run(server: &Server, command: &str) -> anyhow::Result<Value> {
-    let arguments: Vec<&str> = command.split(' ').collect();
-    operate(&[server.admin()], &arguments).await?.well()
-}
 
 pub async fn fill(server: &Server) -> anyhow::Result<()> {
     for command in [

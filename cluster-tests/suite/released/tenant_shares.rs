@@ -6,11 +6,12 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, ensure};
 use hikyaku_client::query::Form;
+use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
 use serde_json::json;
 
-use super::tenancy::{SINCE, USAGE_LISTED_FOR, run};
-use super::waiting::until;
+use super::tenancy::{SINCE, USAGE_LISTED_FOR};
+use super::waiting::WAIT;
 
 const HEIR: &str = "old-heir";
 
@@ -50,10 +51,10 @@ pub async fn fill(server: &Server) -> anyhow::Result<()> {
         run(server, &format!("{command} --tenant acme")).await?;
     }
     let is_discarded = async || {
-        (run(server, "tenant storage default").await)
-            .is_ok_and(|shown| !shown.to_string().contains(HEIR))
+        let shown = run(server, "tenant storage default").await;
+        Ok(shown.is_ok_and(|shown| !shown.to_string().contains(HEIR)))
     };
-    until("the discard", is_discarded).await
+    WAIT.until("the discard", is_discarded).await
 }
 
 /// The default tenant must have had room for some seconds.

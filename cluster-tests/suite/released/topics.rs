@@ -4,10 +4,9 @@
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::Wanted;
 use hikyaku_client::query::Form;
+use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
 use serde_json::{Value, json};
-
-use super::tenancy::run;
 
 const QUEUE: &str = "old-subscriber";
 const MESSAGES: [&str; 3] = ["first", "second", "third"];

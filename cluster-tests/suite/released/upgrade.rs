@@ -6,6 +6,7 @@
 
 use std::cell::Cell;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 use std::{env, fs};
 
 use anyhow::{Context, ensure};
@@ -16,7 +17,7 @@ use hikyaku_cluster_tests::operator::{Answer, operate};
 use hikyaku_cluster_tests::process::Server;
 use tokio::time::sleep;
 
-use super::waiting::{LATEST, PAUSE, healthy_at, until};
+use super::waiting::{LATEST, WAIT, healthy_at};
 use super::{body, check, cluster_of, drain, unpack, url};
 
 const QUEUE: &str = "load.fifo";
@@ -59,7 +60,8 @@ async fn upgrade(
 ) -> anyhow::Result<()> {
     let progress = async || {
         let before = sent.get();
-        until("more sends", async || sent.get() >= before + 7).await
+        WAIT.until("more sends", async || Ok(sent.get() >= before + 7))
+            .await
     };
     for node in nodes.iter_mut() {
         replace(node, None).await?;
@@ -92,8 +94,8 @@ async fn upgrade(
     replace(&mut nodes[0], None).await?;
     for node in &mut nodes[1..] {
         progress().await?;
-        let is_marked = async || matches!(allows_rollback(node), Ok(false));
-        until("the level in the volume", is_marked).await?;
+        let is_marked = async || Ok(matches!(allows_rollback(node), Ok(false)));
+        WAIT.until("the level in the volume", is_marked).await?;
         node.kill()?;
         if previous.is_some() {
             node.use_binary(previous);
@@ -152,7 +154,7 @@ async fn a_cluster_is_upgraded_finalized_and_restarted_under_load() -> anyhow::R
                 .send()
                 .await?;
             sent.set(number + 1);
-            sleep(PAUSE).await;
+            sleep(Duration::from_millis(50)).await;
         }
         anyhow::Ok(())
     };
@@ -172,9 +174,9 @@ async fn a_cluster_is_upgraded_finalized_and_restarted_under_load() -> anyhow::R
         .well()?;
     let is_revoked = async || {
         let listed = sqs.list_queues().send().await;
-        listed.is_err_and(|error| error.code() == Some("InvalidClientTokenId"))
+        Ok(listed.is_err_and(|error| error.code() == Some("InvalidClientTokenId")))
     };
-    until("the revocation", is_revoked).await?;
+    WAIT.until("the revocation", is_revoked).await?;
 
     let mut connection = nodes[1].connect().await?;
     let queue_url = url(&mut connection, QUEUE).await?;

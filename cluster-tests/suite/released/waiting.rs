@@ -1,39 +1,21 @@
 //! Bounded waits for the state of a cluster.
 
-use std::time::Duration;
-
-use anyhow::{Context, ensure};
-use hikyaku_cluster_tests::operator::{Answer, operate};
+use hikyaku_cluster_tests::operator::try_run;
 use hikyaku_cluster_tests::process::Server;
 use hikyaku_metadata::FormatLevel;
-use tokio::time::{Instant, sleep};
+use hikyaku_test_support::wait::{Wait, retry, retry_unless};
 
 pub const LATEST: u32 = FormatLevel::LATEST.0;
-const DEADLINE: Duration = Duration::from_secs(90);
-pub const PAUSE: Duration = Duration::from_millis(50);
-
-pub async fn until(what: &str, mut holds: impl AsyncFnMut() -> bool) -> anyhow::Result<()> {
-    let deadline = Instant::now() + DEADLINE;
-    while !holds().await {
-        ensure!(Instant::now() < deadline, "timed out waiting for {what}");
-        sleep(PAUSE).await;
-    }
-    Ok(())
-}
+pub const WAIT: Wait = Wait::for_secs(90).every_ms(50);
 
 /// Waits until `cluster status` reports this level and no problem.
 pub async fn healthy_at(server: &Server, level: u32) -> anyhow::Result<()> {
-    let mut last = None;
-    let healthy = async || {
-        last = operate(&[server.admin()], &["cluster", "status"])
-            .await
-            .ok();
-        last.as_ref().is_some_and(|Answer { code, shown, .. }| {
-            *code == 0
-                && shown["format_level"] == level
-                && shown["finalize_pending"] == (level < LATEST)
-        })
-    };
-    let waited = until("a healthy cluster", healthy).await;
-    waited.with_context(|| format!("at level {level}: {last:?}"))
+    WAIT.poll(async || {
+        let status = try_run(server, "cluster status").await.map_err(retry)?;
+        let is_healthy = status.code == 0
+            && status.shown["format_level"] == level
+            && status.shown["finalize_pending"] == (level < LATEST);
+        retry_unless(is_healthy, format!("expected level {level}: {status:?}"))
+    })
+    .await
 }

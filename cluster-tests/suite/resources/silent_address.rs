@@ -6,15 +6,15 @@
 use std::fs;
 use std::net::Ipv4Addr;
 use std::os::fd::OwnedFd;
-use std::process::Stdio;
+use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::Context;
 use hikyaku_chaos::ports::{hold_port, reserve_address};
 use hikyaku_cluster_tests::process::{Server, TIMEOUT, binary, connect};
+use hikyaku_test_support::process::{Log, Process};
 use tokio::io::AsyncReadExt;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
-use tokio::process::Command;
 use tokio::time::{sleep, timeout};
 
 const WITH_HOSTS: &str = r#"
@@ -41,8 +41,8 @@ async fn assert_arrives(command: &str, expected: &str) -> anyhow::Result<()> {
     let host = format!("localhost:{}", address.port());
     let directory = tempfile::tempdir()?;
     fs::write(directory.path().join("token"), "token")?;
-    let log = directory.path().join("log");
-    let mut child = Command::new("unshare")
+    let mut unshare = Command::new("unshare");
+    unshare
         .args(["--mount", "sh", "-ec", WITH_HOSTS])
         .arg(binary()?.canonicalize()?)
         .args(command.replace("HOST", &host).split(' '))
@@ -53,13 +53,10 @@ async fn assert_arrives(command: &str, expected: &str) -> anyhow::Result<()> {
         .env("AWS_SECRET_ACCESS_KEY", "secret")
         .env("AWS_ENDPOINT_URL", format!("http://{host}"))
         .env("AWS_RANDOMIZE_ADDRESSES", "false")
-        .stdout(Stdio::null())
-        .stderr(fs::File::create(&log)?)
-        .kill_on_drop(true)
-        .spawn()?;
+        .stdout(Stdio::null());
+    let process = Process::spawn(&mut unshare, Log(directory.path().join("log")))?;
     let arrived = timeout(TIMEOUT, receive(&second, expected)).await;
-    child.kill().await?;
-    let log = fs::read_to_string(log)?;
+    let log = process.log.text();
     arrived.with_context(|| format!("no {expected:?} from `{command}`\n{log}"))?
 }
 

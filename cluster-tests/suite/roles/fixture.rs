@@ -3,7 +3,7 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use anyhow::{Context, ensure};
 use aws_sdk_sqs::config::Credentials;
@@ -13,10 +13,10 @@ use bytes::Bytes;
 use hikyaku_cluster_tests::process::{Server, connect};
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::admin_client::AdminClient;
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use http_body_util::Full;
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
 use tonic::transport::{Channel, Endpoint};
 
 /// Planted in the foreign tenant's labels, keys, queue names, tags and messages.
@@ -38,7 +38,7 @@ pub const CALLERS: [&str; 9] = [
     "tenant",
 ];
 
-const DEADLINE: Duration = Duration::from_secs(120);
+const WAIT: Wait = Wait::for_secs(120).every_ms(20);
 
 pub struct Fixture {
     /// The node, which has no admin token, and the router, which gets all requests.
@@ -163,15 +163,12 @@ pub async fn until(
     code: &str,
     request: impl AsyncFn() -> anyhow::Result<Outcome>,
 ) -> anyhow::Result<Outcome> {
-    let start = Instant::now();
-    loop {
+    WAIT.poll(async || {
         let outcome = request().await?;
-        if outcome.code == code {
-            return Ok(outcome);
-        }
-        ensure!(start.elapsed() < DEADLINE, "expected {code}: {outcome:?}");
-        sleep(Duration::from_millis(20)).await;
-    }
+        retry_unless(outcome.code == code, format!("not {code}: {outcome:?}"))?;
+        Ok(outcome)
+    })
+    .await
 }
 
 /// Sends `METHOD /path` to an admin port, with no token if it is empty.

@@ -12,7 +12,7 @@ use tokio::io::{AsyncBufReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
-use crate::backup::node::{Node, until};
+use crate::backup::node::Node;
 use crate::encryption::write_keys;
 
 /// The role that allows [`SUBJECT`], and the other tenant's, which does not.
@@ -101,12 +101,9 @@ pub async fn start_cluster(mut servers: Vec<Server>) -> anyhow::Result<Vec<Node>
         server.require_keys(&file)?;
     }
     Server::restart_all(&mut servers).await?;
-    let nodes: Vec<_> = servers.into_iter().map(|server| Node { server }).collect();
-    for node in &nodes {
-        until("the latest format level", async || {
-            Ok(node.try_run("cluster status").await?.shown["finalize_pending"] == false)
-        })
-        .await?;
+    let mut nodes = Vec::new();
+    for server in servers {
+        nodes.push(Node::finalized(server).await?);
     }
     Ok(nodes)
 }

@@ -5,7 +5,7 @@ use std::fs;
 use hikyaku_cluster_tests::web_identity::{SigningKey, key_set};
 
 use super::fixture::{Fixture, KEY, ROLE, exchange};
-use crate::backup::node::until;
+use crate::backup::node::WAIT;
 
 pub async fn a_namesake_must_adopt_the_roles(fixture: &Fixture) -> anyhow::Result<()> {
     let (router, stranger) = (fixture.router(), SigningKey(2));
@@ -49,7 +49,7 @@ pub async fn exchanges_count_towards_the_rate(fixture: &Fixture) -> anyhow::Resu
     router
         .run("tenant limits acme --requests-per-second 1")
         .await?;
-    until("a throttled exchange", async || {
+    WAIT.until("a throttled exchange", async || {
         Ok(exchange(router, ROLE, &token)
             .await?
             .outcome()

@@ -8,7 +8,7 @@ use hikyaku_metadata::{SealingKey, SealingKeys};
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::fixture::{Fixture, call, create_role, sealing_key_file, send, start_cluster};
-use crate::backup::node::{Node, until};
+use crate::backup::node::{Node, WAIT};
 use crate::encryption::write_keys;
 
 const REJECTED: &str = "403 InvalidClientTokenId";
@@ -141,7 +141,7 @@ pub async fn they_last_as_long_as_their_sealing_key(fixture: &Fixture) -> anyhow
         }
     }
     let new = fixture.session(router).await?;
-    until("a reseal", async || {
+    WAIT.until("a reseal", async || {
         Ok(router.try_run("encryption reseal").await?.code == 0)
     })
     .await?;
@@ -159,7 +159,8 @@ async fn load_sealing_keys(node: &Node, keys: &[u8]) -> anyhow::Result<()> {
     write_keys(&sealing_key_file(&node.server), keys)?;
     let pid = Pid::from_raw(node.server.pid().try_into()?).context("a process id is positive")?;
     kill_process(pid, Signal::HUP)?;
-    until("a reload", async || Ok(reloads() > before)).await
+    WAIT.until("a reload", async || Ok(reloads() > before))
+        .await
 }
 
 async fn expect_everywhere(
@@ -178,7 +179,7 @@ async fn expect_everywhere(
 }
 
 async fn await_rejection(fixture: &Fixture, session: &Credentials) -> anyhow::Result<()> {
-    until("the end of a session", async || {
+    WAIT.until("the end of a session", async || {
         Ok(expect_everywhere(fixture, session, REJECTED).await.is_ok())
     })
     .await

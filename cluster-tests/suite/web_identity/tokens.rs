@@ -9,7 +9,7 @@ use ring::hmac;
 use serde_json::json;
 
 use super::fixture::{FOREIGN_ROLE, FOREIGN_SUBJECT, Fixture, KEY, ROLE, call, exchange, now_s};
-use crate::backup::node::until;
+use crate::backup::node::WAIT;
 
 const INVALID: &str = "400 InvalidIdentityToken";
 const DENIED: &str = "403 AccessDenied";
@@ -107,7 +107,7 @@ pub async fn the_audit_log_names_role_and_subject(fixture: &Fixture) -> anyhow::
         ("AssumeRoleWithWebIdentity", "key", session.key_id.as_str()),
         ("CreateQueue", "session", SESSION_NAME),
     ] {
-        until(action, async || {
+        WAIT.until(action, async || {
             let records = router
                 .run(&format!("audit --tenant other --action {action}"))
                 .await?;

@@ -19,9 +19,10 @@ use hikyaku_chaos::workload::{Consumption, Dial, MAX_BATCH};
 use hikyaku_cluster_tests::assertions::{assert_exercised, assert_kept};
 use hikyaku_cluster_tests::process::{self, Server};
 use hikyaku_cluster_tests::workload::{Client, Production, Progress};
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
-use tokio::time::{Instant, sleep};
+use tokio::time::Instant;
 
 /// Sent before the first kill, and after each.
 const MESSAGES_PER_START: usize = 1_000;
@@ -37,6 +38,7 @@ const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(8);
 
 /// For one part of a run, on a slow machine. A part that lasts longer hangs.
 const DEADLINE: Duration = Duration::from_secs(300);
+const WAIT: Wait = Wait::for_secs(DEADLINE.as_secs()).every_ms(5);
 
 /// Dials whatever address the server has after its last start.
 #[derive(Debug, Clone)]
@@ -98,16 +100,12 @@ impl Situation {
     }
 
     /// Waits until this many sends were acknowledged.
-    async fn acknowledged(&self, messages: usize) {
-        let deadline = Instant::now() + DEADLINE;
-        while self.progress.acknowledged() < messages as u64 {
-            assert!(
-                Instant::now() < deadline,
-                "stuck at {} sends",
-                self.progress.acknowledged()
-            );
-            sleep(Duration::from_millis(5)).await;
-        }
+    async fn acknowledged(&self, messages: usize) -> anyhow::Result<()> {
+        WAIT.poll(async || {
+            let sends = self.progress.acknowledged();
+            retry_unless(sends >= messages as u64, format!("stuck at {sends} sends"))
+        })
+        .await
     }
 
     /// Everything that is left is received and deleted; then the history is checked. It must show
@@ -178,7 +176,7 @@ async fn killed_under_load(message_groups: usize) -> anyhow::Result<()> {
     // Some sends to a standard queue get lost with their connection and are not tried again.
     let certain = messages * 9 / 10;
     for kill in 1..=kills {
-        situation.acknowledged(certain * kill / (kills + 1)).await;
+        situation.acknowledged(certain * kill / (kills + 1)).await?;
         situation.kill_and_restart().await?;
     }
     tokio::time::timeout(DEADLINE, producers.join_all()).await?;

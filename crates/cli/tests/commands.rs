@@ -5,9 +5,10 @@
     reason = "these are tests; clippy sees only the functions marked so"
 )]
 
-use std::io::{BufRead, BufReader, Lines};
+use hikyaku_test_support::process::{Log, Process};
+use rustix::process::Signal;
 use std::path::Path;
-use std::process::{Child, ChildStderr, Command, Output, Stdio};
+use std::process::{Command, Output};
 
 fn hikyaku(arguments: &[&str]) -> Output {
     let mut command = Command::new(env!("CARGO_BIN_EXE_hikyaku"));
@@ -98,63 +99,40 @@ fn help_describes_every_key() {
     }
 }
 
-/// A server process whose log is read line by line.
-struct Running {
-    process: Child,
-    log: Lines<BufReader<ChildStderr>>,
-}
-
-impl Running {
-    /// Starts it and waits until it serves.
-    fn start(command: &str, data_dir: &Path) -> Self {
-        // The shell that runs the tests may ignore hangups, which children inherit.
-        let process = Command::new("/usr/bin/env")
-            .arg("--default-signal=HUP")
-            .arg(env!("CARGO_BIN_EXE_hikyaku"))
-            .args([command, "--listen", "127.0.0.1:0"])
-            .args(["--auth-accept-any-credentials", "true"])
-            .arg("--data-dir")
-            .arg(data_dir)
-            .env_clear()
-            .stderr(Stdio::piped())
-            .spawn();
-        let mut process = process.unwrap();
-        let log = BufReader::new(process.stderr.take().unwrap()).lines();
-        let mut running = Self { process, log };
-        running.wait_for("serving");
-        running
-    }
-
-    /// Reads the log up to a line with this text.
-    fn wait_for(&mut self, text: &str) {
-        let mut lines = self.log.by_ref().map(Result::unwrap);
-        assert!(lines.any(|line| line.contains(text)), "no line has {text}");
-    }
-
-    fn signal(&self, name: &str) {
-        let process = self.process.id().to_string();
-        let sent = Command::new("kill").args([name, &process]).status();
-        assert!(sent.unwrap().success());
-    }
+/// Starts a server, and waits until it serves.
+fn start(subcommand: &str, directory: &Path) -> Process {
+    // The shell that runs the tests may ignore hangups, which children inherit.
+    let mut command = Command::new("/usr/bin/env");
+    command
+        .arg("--default-signal=HUP")
+        .arg(env!("CARGO_BIN_EXE_hikyaku"))
+        .args([subcommand, "--listen", "127.0.0.1:0"])
+        .args(["--auth-accept-any-credentials", "true"])
+        .arg("--data-dir")
+        .arg(directory.join("data"))
+        .env_clear();
+    let mut process = Process::spawn(&mut command, Log(directory.join("log"))).unwrap();
+    process.wait_for_line("serving").unwrap();
+    process
 }
 
 #[test]
 fn a_hangup_stops_a_development_server_in_order() {
     let directory = tempfile::tempdir().unwrap();
-    let mut dev = Running::start("dev", directory.path());
-    dev.signal("-HUP");
-    dev.wait_for("SIGHUP");
-    dev.wait_for("stopped");
-    assert!(dev.process.wait().unwrap().success());
+    let mut dev = start("dev", directory.path());
+    dev.signal(Signal::HUP).unwrap();
+    dev.wait_for_line("SIGHUP").unwrap();
+    dev.wait_for_line("stopped").unwrap();
+    assert!(dev.wait_for_exit().unwrap().success());
 }
 
 #[test]
 fn a_server_reads_its_files_again_after_a_hangup() {
     let directory = tempfile::tempdir().unwrap();
-    let mut server = Running::start("server", directory.path());
-    server.signal("-HUP");
-    server.wait_for("reloading certificates");
-    server.signal("-TERM");
-    server.wait_for("SIGTERM");
-    assert!(server.process.wait().unwrap().success());
+    let mut server = start("server", directory.path());
+    server.signal(Signal::HUP).unwrap();
+    server.wait_for_line("reloading certificates").unwrap();
+    server.signal(Signal::TERM).unwrap();
+    server.wait_for_line("SIGTERM").unwrap();
+    assert!(server.wait_for_exit().unwrap().success());
 }

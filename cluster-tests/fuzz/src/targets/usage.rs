@@ -1,6 +1,6 @@
 //! The entries of the usage journals.
 
-use hikyaku_cluster::UsageEntry;
+use hikyaku_records::UsageEntry;
 
 use crate::memory::Bound;
 use crate::target::{Seen, Target, magnitude};

@@ -10,7 +10,7 @@ use hikyaku_cluster_tests::process::{Server, TIMEOUT};
 use serde_json::json;
 
 use super::ledger::{Tenant, Tenants};
-use crate::backup::node::{Node, bodies, text, until};
+use crate::backup::node::{Node, WAIT, bodies, text};
 
 /// The queue of every tenant.
 pub const QUEUE: &str = "jobs.fifo";
@@ -41,7 +41,7 @@ pub async fn start_with_keys(node: &mut Node, sealing_keys: &[u8]) -> anyhow::Re
     )?;
     node.server.restart().await?;
     let encrypts = async || Ok(node.try_run("encryption status").await?.shown["enabled"] == true);
-    until("encryption", encrypts).await
+    WAIT.until("encryption", encrypts).await
 }
 
 /// Checks what an operator sees, and which of all access keys ever created are accepted.
@@ -58,7 +58,8 @@ pub async fn check(node: &Node, expected: &Tenants, keys: &[AccessKey]) -> anyho
         let mut active = expected.values().filter(|tenant| !tenant.is_suspended);
         let is_valid = active.any(|tenant| tenant.keys.get(&number) == Some(&true));
         let agrees = async || Ok(is_accepted(node, key).await? == is_valid);
-        until(&format!("key {number} to be valid: {is_valid}"), agrees).await?;
+        WAIT.until(&format!("key {number} to be valid: {is_valid}"), agrees)
+            .await?;
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 
 use super::cluster::{self, AccessKey, QUEUE};
 use super::ledger::{Backup, Ledger, Tenant, Tenants};
-use crate::backup::node::{Node, text, until};
+use crate::backup::node::{Node, WAIT, text};
 
 /// It cannot be suspended or deleted.
 const DEFAULT: &str = "default";
@@ -189,7 +189,7 @@ impl Sequence {
         self.deleted.extend(self.tenants.remove_entry(&name));
         let show = format!("tenant show {}", text(&deleted, "tenant")?);
         let is_deleted = async || Ok(self.production.run(&show).await?["state"] == "deleted");
-        until("the deletion", is_deleted).await
+        WAIT.until("the deletion", is_deleted).await
     }
 
     async fn create_key(&mut self, name: &str) -> Result<()> {

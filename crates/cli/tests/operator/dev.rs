@@ -2,16 +2,20 @@
 
 use crate::server::free_address;
 use crate::{run, shown};
+use hikyaku_test_support::process::{Log, Process};
+use hikyaku_test_support::wait::{Wait, retry};
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
-use std::process::{Child, Command, Stdio};
+use std::process::Command;
 use std::thread;
-use std::time::Duration;
 use tempfile::TempDir;
+
+/// Frequent, so that requests arrive while the server starts.
+const WAIT: Wait = Wait::for_secs(120).every_ms(1);
 
 /// A server that may still be starting.
 struct Starting {
-    process: Child,
+    process: Process,
     address: String,
     folder: TempDir,
 }
@@ -20,22 +24,8 @@ impl Starting {
     fn new(queues: &str, flags: &[&str]) -> Self {
         let (folder, address) = (tempfile::tempdir().unwrap(), free_address());
         std::fs::write(folder.path().join("queues.toml"), queues).unwrap();
-        let process = Command::new(env!("CARGO_BIN_EXE_hikyaku"))
-            .args([
-                "dev",
-                "--listen",
-                &address,
-                "--data-dir",
-                "data",
-                "--queues",
-                "queues.toml",
-            ])
-            .args(flags)
-            .current_dir(&folder)
-            .env_clear()
-            .stderr(Stdio::null())
-            .spawn()
-            .unwrap();
+        let flags = [&["--queues", "queues.toml"][..], flags].concat();
+        let process = spawn(&folder, &address, &flags);
         Self {
             process,
             address,
@@ -61,21 +51,16 @@ impl Starting {
     }
 }
 
-impl Drop for Starting {
-    fn drop(&mut self) {
-        // It may have exited already.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
-    }
-}
-
-fn poll<T>(mut attempt: impl FnMut() -> Option<T>) -> T {
-    let mut attempts = (0..60_000).inspect(|_| thread::sleep(Duration::from_millis(1)));
-    attempts.find_map(|_| attempt()).unwrap()
+fn spawn(folder: &TempDir, address: &str, flags: &[&str]) -> Process {
+    let mut command = Command::new(env!("CARGO_BIN_EXE_hikyaku"));
+    command.args(["dev", "--listen", address, "--data-dir", "data"]);
+    command.args(flags).current_dir(folder).env_clear();
+    Process::spawn(&mut command, Log(folder.path().join("log"))).unwrap()
 }
 
 fn connect(address: &str) -> TcpStream {
-    poll(|| TcpStream::connect(address).ok())
+    let stream = WAIT.poll_blocking(|| TcpStream::connect(address).map_err(retry));
+    stream.unwrap()
 }
 
 #[test]
@@ -100,7 +85,7 @@ fn a_server_that_cannot_create_its_queues_is_never_ready() {
         &queues.join("\n"),
         &["--admin-listen", &admin, "--limits-tenant-queues", "39"],
     );
-    let status = poll(|| {
+    let status = WAIT.poll_blocking(|| {
         if let Ok(mut stream) = TcpStream::connect(&server.address) {
             let mut response = String::new();
             // The server may exit at any point.
@@ -108,9 +93,9 @@ fn a_server_that_cannot_create_its_queues_is_never_ready() {
             let _ = stream.read_to_string(&mut response);
             assert!(!response.contains("200 OK"), "{response}");
         }
-        server.process.try_wait().unwrap()
+        server.process.exit_status()
     });
-    assert_eq!(status.code(), Some(1));
+    assert_eq!(status.unwrap().code(), Some(1));
 }
 
 #[test]
@@ -232,26 +217,17 @@ fn short_help_fits_a_screen_and_long_help_has_every_flag() {
 
 #[test]
 fn a_restart_says_why_it_cannot_use_the_data_directory() {
-    let mut server = Starting::new("[kept]\n[deleted]", &["--admin-listen", ""]);
+    let server = Starting::new("[kept]\n[deleted]", &["--admin-listen", ""]);
     server.expect("/?Action=DeleteQueue&QueueUrl=deleted", "200 OK");
-    server.process.kill().unwrap();
-    server.process.wait().unwrap();
-    let mut restart = |flags: &str| {
-        let log = server.folder.path().join("log");
-        server.process = Command::new(env!("CARGO_BIN_EXE_hikyaku"))
-            .args(["dev", "--data-dir=data", "--admin-listen="])
-            .args(["--listen", &free_address()])
-            .args(flags.split(' '))
-            .current_dir(&server.folder)
-            .env_clear()
-            .stderr(std::fs::File::create(&log).unwrap())
-            .spawn()
-            .unwrap();
-        assert_eq!(poll(|| server.process.try_wait().unwrap()).code(), Some(1));
-        std::fs::read_to_string(log).unwrap()
+    drop(server.process);
+    let restart = |flag: &str, value: &str| {
+        let flags = ["--admin-listen=", flag, value];
+        let mut process = spawn(&server.folder, &free_address(), &flags);
+        assert_eq!(process.wait_for_exit().unwrap().code(), Some(1));
+        process.log.text()
     };
-    let log = restart("--queues queues.toml");
+    let log = restart("--queues", "queues.toml");
     assert!(log.contains("--cluster-cooldown-ms 0"), "{log}");
-    let log = restart("--account-id 100010001000");
+    let log = restart("--account-id", "100010001000");
     assert!(log.contains("would hide the queues"), "{log}");
 }

@@ -1,15 +1,13 @@
 //! A real server with ports of its own.
 
-use std::io::{BufRead, BufReader};
+use hikyaku_test_support::process::{Log, Process};
 use std::net::Ipv4Addr;
-use std::process::{Child, Command, Stdio};
-use std::thread;
-use std::time::{Duration, Instant};
+use std::process::Command;
 use tempfile::TempDir;
 
 /// A `hikyaku dev`, which ends with the test.
 pub struct Server {
-    process: Child,
+    pub process: Process,
     pub clients: String,
     pub operators: String,
     _folder: TempDir,
@@ -26,51 +24,20 @@ impl Server {
     pub fn start(arguments: &[&str]) -> Self {
         let folder = tempfile::tempdir().unwrap();
         let (clients, operators) = (free_address(), free_address());
-        let mut process = Command::new(env!("CARGO_BIN_EXE_hikyaku"))
+        let mut command = Command::new(env!("CARGO_BIN_EXE_hikyaku"));
+        command
             .args(["dev", "--listen", &clients, "--admin-listen", &operators])
             .arg("--data-dir")
             .arg(folder.path().join("volume"))
             .args(arguments)
-            .env_clear()
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
-        let mut log = BufReader::new(process.stderr.take().unwrap()).lines();
-        let mut lines = Vec::new();
-        while !lines
-            .last()
-            .is_some_and(|line: &String| line.contains("serving"))
-        {
-            let line = log.next().unwrap_or_else(|| panic!("it ended: {lines:#?}"));
-            lines.push(line.unwrap());
-        }
-        // Its log has to be read, or it stops when the pipe is full.
-        thread::spawn(move || log.count());
+            .env_clear();
+        let mut process = Process::spawn(&mut command, Log(folder.path().join("log"))).unwrap();
+        process.wait_for_line("serving").unwrap();
         Self {
             process,
             clients,
             operators,
             _folder: folder,
         }
-    }
-
-    /// Waits up to a minute for the process to exit with code 0.
-    pub fn exits_successfully(&mut self) -> bool {
-        let deadline = Instant::now() + Duration::from_secs(60);
-        while Instant::now() < deadline {
-            if let Some(status) = self.process.try_wait().unwrap() {
-                return status.success();
-            }
-            thread::sleep(Duration::from_millis(10));
-        }
-        false
-    }
-}
-
-impl Drop for Server {
-    fn drop(&mut self) {
-        // It may have ended by itself.
-        let _ = self.process.kill();
-        let _ = self.process.wait();
     }
 }

@@ -11,6 +11,7 @@ fn both_spellings_shut_down_the_node_gracefully() {
         let report = shown(&[command, &flags].concat(), &[]);
         let report: serde_json::Value = serde_json::from_str(&report).unwrap();
         assert_eq!(report["connections_left"], 0, "{report}");
-        assert!(server.exits_successfully(), "{command:?}");
+        let status = server.process.wait_for_exit().unwrap();
+        assert!(status.success(), "{command:?}");
     }
 }

@@ -3,10 +3,9 @@
 use crate::apply::{PROGRAM, apply, with_input};
 use crate::server::{Server, free_address};
 use crate::{Output, run};
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use serde_json::{Value, json};
 use std::process::Command;
-use std::thread::sleep;
-use std::time::{Duration, Instant};
 
 /// Runs a command line whose arguments have no spaces.
 pub fn try_line(server: &Server, line: &str) -> Output {
@@ -24,15 +23,12 @@ pub fn line(server: &Server, line: &str) -> String {
 /// Repeats a command until its output contains a text: counts and audit records appear shortly after their cause.
 #[track_caller]
 pub fn eventually(server: &Server, command: &str, expected: &str) -> String {
-    let deadline = Instant::now() + Duration::from_secs(60);
-    loop {
+    let shown = Wait::for_secs(60).poll_blocking(|| {
         let shown = line(server, command);
-        if shown.contains(expected) {
-            return shown;
-        }
-        assert!(Instant::now() < deadline, "{command}: {shown}");
-        sleep(Duration::from_millis(100));
-    }
+        retry_unless(shown.contains(expected), format!("{command}: {shown}"))?;
+        Ok(shown)
+    });
+    shown.unwrap()
 }
 
 fn describe(server: &Server, topic: &str) -> Value {

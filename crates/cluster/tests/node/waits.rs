@@ -2,7 +2,8 @@
 
 use std::time::Duration;
 
-use tokio::time::{sleep, timeout};
+pub use hikyaku_test_support::wait::until;
+use tokio::time::timeout;
 
 const DEADLINE: Duration = Duration::from_secs(60);
 
@@ -10,14 +11,4 @@ const DEADLINE: Duration = Duration::from_secs(60);
 pub async fn within_deadline<T>(what: &str, wait: impl Future<Output = T>) -> T {
     let result = timeout(DEADLINE, wait).await;
     result.unwrap_or_else(|_| panic!("timed out waiting until {what}"))
-}
-
-/// Waits for a condition, at most a minute.
-pub async fn until(what: &str, holds: impl Fn() -> bool) {
-    let wait = async {
-        while !holds() {
-            sleep(Duration::from_millis(10)).await;
-        }
-    };
-    within_deadline(what, wait).await;
 }

@@ -3,7 +3,6 @@
 use std::io;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_cluster::{Clock, Node};
@@ -13,6 +12,7 @@ use hikyaku_raft::Net;
 use hikyaku_records::Records;
 use hikyaku_storage::{LogConfig, SimDisk};
 use hikyaku_test_node::{NodeBuilder, PausedClock};
+use hikyaku_test_support::wait::until;
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
@@ -97,11 +97,7 @@ impl TestServer {
         builder.settings.memory_bytes = setup.memory_bytes;
         builder.settings.cooldown_ms = setup.cooldown_ms;
         let node = builder.start().await;
-        let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
-        while !node.is_ready() {
-            assert!(tokio::time::Instant::now() < deadline, "never ready");
-            tokio::time::sleep(Duration::from_millis(1)).await;
-        }
+        until("the node is ready", || node.is_ready()).await;
         let (_, status) = watch::channel(String::new());
         let mut gateway = Gateway::without_node(status, setup.config, setup.access);
         if let Some(tls) = setup.tls {

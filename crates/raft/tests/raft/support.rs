@@ -3,7 +3,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
-use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -14,6 +13,7 @@ use hikyaku_raft::{
     RaftNode, WallClock,
 };
 use hikyaku_storage::{Log, LogConfig, SimDisk, Work};
+pub use hikyaku_test_support::wait::until;
 
 use crate::wires::{Wires, address};
 
@@ -360,17 +360,6 @@ pub async fn open(node: &RaftNode, group: u64, replica: u64) -> Result<Group<Sum
 /// Fresh disks of three nodes.
 pub fn disks() -> Vec<Arc<SimDisk>> {
     (1..=3).map(|seed| Arc::new(SimDisk::new(seed))).collect()
-}
-
-/// Waits until `done`; fails after a minute of simulated time.
-pub async fn until(what: &str, mut done: impl FnMut() -> bool) {
-    for _ in 0..6_000 {
-        if done() {
-            return;
-        }
-        tokio::time::sleep(Duration::from_millis(10)).await;
-    }
-    panic!("not within a minute: {what}");
 }
 
 /// The member that leads a group, by its place, once there is one.

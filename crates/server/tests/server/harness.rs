@@ -3,6 +3,7 @@
 use bytes::Bytes;
 use hikyaku_server::run::run;
 use hikyaku_server::{Loaded, RunError};
+use hikyaku_test_support::wait::{Wait, retry, retry_unless};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
 use hyper::client::conn::http1::{SendRequest, handshake};
@@ -15,18 +16,16 @@ use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::thread::{self, JoinHandle};
-use std::time::Duration;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
 use tokio::sync::oneshot;
-use tokio::time::{Instant, sleep};
 use tokio_rustls::TlsConnector;
 
 const NAME: &str = "localhost";
 
-/// How long a start may take on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+/// For a start or a reload on a busy machine.
+pub const WAIT: Wait = Wait::for_secs(60).every_ms(20);
 
 /// A certificate and its key.
 pub struct Pair {
@@ -100,16 +99,14 @@ impl Node {
 
     /// A connection to the node once it is ready.
     pub async fn client(&self, trusted: &[&Pair]) -> Client {
-        let begun = Instant::now();
-        loop {
-            assert!(begun.elapsed() < PATIENCE, "the node is not ready");
-            if let Ok(mut client) = Client::connect(self.address, trusted).await
-                && client.get("/readyz").await.0 == 200
-            {
-                return client;
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
+        let ready = WAIT.poll(async || {
+            let mut client = Client::connect(self.address, trusted)
+                .await
+                .map_err(retry)?;
+            retry_unless(client.get("/readyz").await.0 == 200, "not ready")?;
+            Ok(client)
+        });
+        ready.await.unwrap()
     }
 
     /// Stops the node in order. Its files stay until the directory is dropped.

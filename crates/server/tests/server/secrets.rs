@@ -1,6 +1,6 @@
 //! No secret is in a log, a metric, an answer or a file of the node.
 
-use crate::harness::{Client, Node, Pair};
+use crate::harness::{Client, Node, Pair, WAIT};
 use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4::SigningParams;
@@ -203,16 +203,10 @@ async fn renew(node: &Node, before: &Pair, next: &Pair) {
 }
 
 async fn until(node: &Node, trusted: &[&Pair], line: &str) {
-    let seen = async {
-        loop {
-            let mut client = Client::connect(node.address, trusted).await.unwrap();
-            let page = client.get("/metrics").await.1;
-            if page.lines().any(|found| found == line) {
-                return;
-            }
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
-    };
-    let patience = std::time::Duration::from_secs(60);
-    tokio::time::timeout(patience, seen).await.unwrap();
+    let seen = WAIT.until(line, async || {
+        let mut client = Client::connect(node.address, trusted).await?;
+        let page = client.get("/metrics").await.1;
+        Ok(page.lines().any(|found| found == line))
+    });
+    seen.await.unwrap();
 }

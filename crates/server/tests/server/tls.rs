@@ -1,12 +1,11 @@
 //! A certificate is renewed while the node serves.
 
-use crate::harness::{Client, Node, Pair};
+use crate::harness::{Client, Node, Pair, WAIT};
 use hikyaku_server::run::run;
 use hikyaku_server::{Loaded, RunError, TlsError};
-use std::time::Duration;
+use hikyaku_test_support::wait::retry_unless;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpStream;
-use tokio::time::{sleep, timeout};
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread")]
 async fn a_renewed_certificate_needs_no_restart_and_ends_no_connection() {
@@ -17,16 +16,12 @@ async fn a_renewed_certificate_needs_no_restart_and_ends_no_connection() {
     assert_eq!(held.shown, old.der);
 
     node.files().write(&new);
-    let renewed = async {
-        loop {
-            let client = Client::connect(node.address, &[&old, &new]).await.unwrap();
-            if client.shown == new.der {
-                return client;
-            }
-            sleep(Duration::from_millis(20)).await;
-        }
-    };
-    let mut late = timeout(Duration::from_secs(60), renewed).await.unwrap();
+    let renewed = WAIT.poll(async || {
+        let client = Client::connect(node.address, &[&old, &new]).await?;
+        retry_unless(client.shown == new.der, "the old certificate is shown")?;
+        Ok(client)
+    });
+    let mut late = renewed.await.unwrap();
     assert_eq!(held.get("/livez").await.0, 200);
     assert!(Client::connect(node.address, &[&old]).await.is_err());
     let page = late.get("/metrics").await.1;

@@ -9,9 +9,10 @@ use hikyaku_client::{Credentials, SqsClient};
 use hikyaku_cluster_tests::process::Server;
 use hikyaku_proto::admin::CallRequest;
 use hikyaku_proto::admin::admin_client::AdminClient;
+use hikyaku_test_support::wait::{Wait, retry};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 use tonic::transport::Channel;
 
 const NODES: usize = 3;
@@ -24,7 +25,7 @@ const SETTLE_TIME: Duration = Duration::from_secs(3);
 
 /// How long the creation of a queue is retried: a router learns of a new key with a delay.
 pub const SETUP_LIMIT: Duration = Duration::from_secs(30);
-const SETUP_PAUSE: Duration = Duration::from_millis(50);
+const SETUP: Wait = Wait::for_secs(SETUP_LIMIT.as_secs()).every_ms(50);
 
 /// Three nodes and their routers, which accept only created keys.
 pub struct Cluster {
@@ -124,14 +125,8 @@ pub async fn create_queue(client: &mut SqsClient, name: &str) -> anyhow::Result<
     if name.ends_with(".fifo") {
         input["Attributes"] = json!({ "FifoQueue": "true" });
     }
-    let deadline = Instant::now() + SETUP_LIMIT;
-    loop {
-        match client.call("CreateQueue", &input).await {
-            Ok(output) => return text(&output, "QueueUrl"),
-            Err(_) if Instant::now() < deadline => sleep(SETUP_PAUSE).await,
-            Err(error) => return Err(error).context("CreateQueue failed"),
-        }
-    }
+    let created = SETUP.poll(async || client.call("CreateQueue", &input).await.map_err(retry));
+    text(&created.await.context("CreateQueue failed")?, "QueueUrl")
 }
 
 fn text(output: &Value, field: &str) -> anyhow::Result<String> {

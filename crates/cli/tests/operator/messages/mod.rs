@@ -16,9 +16,9 @@ use crate::server::Server;
 use crate::{Output, run};
 use hikyaku_proto::admin::admin_client::AdminClient;
 use hikyaku_proto::admin::{SqsRequest, sqs_response};
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use serde_json::Value;
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
 use tokio::task::JoinSet;
 use tonic::transport::Endpoint;
 
@@ -66,15 +66,12 @@ impl Fixture {
     /// Repeats a command until its output contains a text, for up to a minute.
     #[track_caller]
     pub fn wait_for(&self, line: &str, text: &str) -> Output {
-        let deadline = Instant::now() + Duration::from_secs(60);
-        loop {
+        let output = Wait::for_secs(60).poll_blocking(|| {
             let output = self.run(line);
-            if output.shown.contains(text) {
-                return output;
-            }
-            assert!(Instant::now() < deadline, "{line}: {output:?}");
-            std::thread::sleep(Duration::from_millis(100));
-        }
+            retry_unless(output.shown.contains(text), format!("{line}: {output:?}"))?;
+            Ok(output)
+        });
+        output.unwrap()
     }
 
     /// A line of `BODY,STATE` for each message of a queue.
