@@ -1,14 +1,10 @@
 //! An access key for each of a range of tenants, and requests that are signed with them. A key has its tenant's id.
 
-use std::sync::Arc;
-
 use bytes::Bytes;
 use hikyaku_aws::sigv4::Signer;
-use hikyaku_aws::sigv4::key::AccessKey;
 use hikyaku_client::query;
-use hikyaku_cluster::Clock;
-use hikyaku_gateway::Access;
 use hikyaku_metadata::TenantId;
+use hikyaku_server::config::{ConfiguredKey, Secret};
 use http::Request;
 use http_body_util::Full;
 use sha2::{Digest, Sha256};
@@ -23,13 +19,14 @@ pub fn tenants() -> impl Iterator<Item = TenantId> {
     (0..TENANTS).map(|number| TenantId::parse(&format!("3{number:011}")).expect("twelve digits"))
 }
 
-/// Accepts these keys only.
-pub fn access(clock: Arc<dyn Clock>) -> Access {
-    let keys = tenants().map(|tenant| {
-        let key = AccessKey::new(&tenant.to_string(), SECRET.to_owned().into());
-        (tenant, key.expect("digits are a valid id"))
-    });
-    Access::of_keys(keys, None, clock)
+/// Their keys.
+pub fn keys() -> Vec<ConfiguredKey> {
+    let key = |tenant: TenantId| ConfiguredKey {
+        tenant,
+        access_key_id: tenant.to_string(),
+        secret: Secret::Given(SECRET.to_owned().into()),
+    };
+    tenants().map(key).collect()
 }
 
 /// A request for this action of SQS, or else for SNS.

@@ -8,7 +8,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use hikyaku_delivery::ports::{Dialer, EnvelopeKey, Ports};
-use hikyaku_delivery::{TopicConfig, WebhookConfig};
 use hikyaku_net::Stream;
 use http::{Request, Response, StatusCode};
 use http_body_util::{BodyExt, Empty};
@@ -53,21 +52,12 @@ struct EndpointDialer {
 struct ConstantKey;
 
 impl Endpoints {
-    /// The settings with which a machine reaches these endpoints.
-    pub fn config(&self, machine: u64) -> TopicConfig {
+    /// How a machine reaches these endpoints.
+    pub fn ports(&self, machine: u64) -> Ports {
         let endpoints = self.clone();
-        TopicConfig {
-            ports: Ports {
-                dialer: Arc::new(EndpointDialer { endpoints, machine }),
-                signing_key: Some(|| Box::new(ConstantKey)),
-            },
-            allowed_networks: vec!["127.0.0.0/8".parse().expect("a valid network")],
-            webhooks: WebhookConfig {
-                descriptors: DESCRIPTORS,
-                ..WebhookConfig::default()
-            },
-            inherited_grace_ms: 10_000,
-            ..TopicConfig::default()
+        Ports {
+            dialer: Arc::new(EndpointDialer { endpoints, machine }),
+            signing_key: Some(|| Box::new(ConstantKey)),
         }
     }
 

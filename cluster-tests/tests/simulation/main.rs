@@ -59,8 +59,8 @@ use queue_owners::DeadLetterOwner;
 use queues::Kind;
 use runner::{Case, Expected, Outcome};
 use scenarios::{
-    clocks, connectivity, empty_receives, encryption, flow_control, large_state, limits, outage,
-    power, recovery, relay, slowness, web_identity,
+    clocks, connectivity, empty_receives, encryption, flow_control, large_state, life_cycle,
+    limits, outage, power, recovery, relay, slowness, web_identity,
 };
 use site::Topology;
 
@@ -153,6 +153,16 @@ const CASES: &[Case] = &[
     Case {
         name: "long::ticks_events_and_debounced_messages_arrive_once_under_faults",
         run: events::random::run,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "long::scenario_each_task_that_panics_follows_its_policy",
+        run: life_cycle::panics,
+        expected: Expected::Kept,
+    },
+    Case {
+        name: "scenario_a_graceful_shutdown_reports_usage_and_hands_over",
+        run: life_cycle::graceful_shutdown,
         expected: Expected::Kept,
     },
     Case {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt};
-use hikyaku_cluster::{Clock, TimeNote, TimeNotes};
+use hikyaku_cluster::Clock;
 use hikyaku_gateway::Listener;
 use hikyaku_raft::{BoxedStream, Net};
 use turmoil::net::{TcpListener, TcpStream};
@@ -161,22 +161,6 @@ impl MachineClocks {
     fn lock(&self) -> MutexGuard<'_, Showing> {
         // Plain values, each set in one step.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-/// What a machine's node noted of the log time; outlives the machine's processes.
-#[derive(Default)]
-pub struct Notes(Mutex<Option<TimeNote>>);
-
-impl TimeNotes for Notes {
-    fn load(&self) -> io::Result<Option<TimeNote>> {
-        let note = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        Ok(note.clone())
-    }
-
-    fn store(&self, note: TimeNote) -> BoxFuture<'static, io::Result<()>> {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(note);
-        Box::pin(std::future::ready(Ok(())))
     }
 }
 

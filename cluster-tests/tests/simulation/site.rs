@@ -1,16 +1,25 @@
 //! The topology of a simulated cluster, and what its machines share.
 
+use std::net::Ipv4Addr;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hikyaku_cluster_tests::applied_entries::AppliedEntries;
+use hikyaku_server::config::{Config, PeerAddress};
+use hikyaku_storage::LogConfig;
+use tempfile::NamedTempFile;
 use turmoil::Sim;
 
-use super::endpoints::Endpoints;
+use super::access_keys;
+use super::endpoints::{DESCRIPTORS, Endpoints};
 use super::issuer::Issuer;
 use super::links::Links;
 use super::operator::Operator;
+use super::queues::PORT;
 use super::tenants::Tenants;
+
+pub const PARTITIONS: u32 = 3;
+const PEER_PORT: u16 = 9325;
 
 /// The hosts of machines 1 to 7.
 pub const HOSTS: [&str; 7] = [
@@ -39,7 +48,8 @@ pub struct Topology {
     pub requires_signatures: bool,
     /// Whether nodes have a sealing key, and so encrypt messages.
     pub encrypts: bool,
-    pub cluster_id: u128,
+    /// Whether tasks may fail. Otherwise that fails the run.
+    pub injects_panics: bool,
 }
 
 /// Shared by all machines of a run.
@@ -54,6 +64,7 @@ pub struct Site {
     pub applied: AppliedEntries,
     /// The node that is to leave the cluster.
     pub leaver: OnceLock<u64>,
+    sealing_key: NamedTempFile,
 }
 
 impl Topology {
@@ -68,7 +79,7 @@ impl Topology {
         request_budget: Duration::from_secs(4),
         requires_signatures: false,
         encrypts: false,
-        cluster_id: 0x5eed,
+        injects_panics: false,
     };
 
     pub const FIVE_REPLICAS: Self = Self {
@@ -97,6 +108,8 @@ impl Topology {
 
 impl Site {
     pub fn new(topology: Topology) -> Self {
+        let sealing_key = NamedTempFile::new().expect("there is a temporary directory");
+        std::fs::write(&sealing_key, "0123456789abcdef".repeat(8)).expect("it has room");
         Self {
             topology,
             links: Links::default(),
@@ -106,7 +119,52 @@ impl Site {
             operator: Operator::new(),
             applied: AppliedEntries::default(),
             leaver: OnceLock::new(),
+            sealing_key,
         }
+    }
+
+    /// The configuration of a machine's node.
+    pub fn config(&self, number: u64) -> Config {
+        let (topology, mut config) = (self.topology, Config::default());
+        let address = |number| PeerAddress(format!("{}:{PEER_PORT}", host(number)));
+        config.listen.set_port(PORT);
+        config.roles.storage = number != topology.router();
+        config.cluster.peers = (1..=topology.founders).map(address).collect();
+        if config.roles.storage {
+            config.cluster.peer_listen = Some((Ipv4Addr::UNSPECIFIED, PEER_PORT).into());
+            config.cluster.advertise = Some(address(number));
+        }
+        config.cluster.partitions = PARTITIONS;
+        config.cluster.replication = topology.replication;
+        // A queue is purged and made again within one storm.
+        config.cluster.cooldown_ms = Some(500);
+        config.limits.memory_bytes = 64 << 20;
+        config.limits.request_budget_ms = topology.request_budget.as_millis() as u64;
+        config.limits.stop_timeout_ms = 4_000;
+        config.raft.checkpoint_every_entries = 150;
+        config.raft.message_bytes_max = topology
+            .message_bytes
+            .unwrap_or(config.raft.message_bytes_max);
+        config.storage = LogConfig {
+            segment_bytes: 4 * topology.entry_bytes,
+            max_entry_bytes: topology.entry_bytes,
+            purge_budget_bytes: topology.purge_budget_bytes,
+            // The scrub reads all there is every few seconds.
+            scrub_bytes_per_second: 64 << 20,
+            scrub_pause_ms: 3_000,
+            ..LogConfig::small()
+        };
+        config.auth.accept_any_credentials = !topology.requires_signatures;
+        if topology.requires_signatures {
+            config.auth.keys = access_keys::keys();
+        }
+        config.auth.sealing_key_file = topology
+            .encrypts
+            .then(|| self.sealing_key.path().to_owned());
+        config.topics.allowed_networks = vec!["127.0.0.0/8".parse().expect("a valid network")];
+        config.topics.webhook_descriptors = DESCRIPTORS;
+        config.topics.inherited_grace_ms = 10_000;
+        config
     }
 }
 

@@ -136,6 +136,14 @@ const RUNBOOKS = [
     ],
   },
   {
+    signs: ["task_restarted"],
+    manual: "monitoring.md#conditions",
+    steps: [
+      "Report the log line `panicked` of that process as a bug. The condition ends ten minutes after the last one.",
+      "If it keeps recurring, restart the process.",
+    ],
+  },
+  {
     signs: ["time_uncertain"],
     manual: "formats.md#time",
     steps: [

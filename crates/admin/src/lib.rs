@@ -15,6 +15,8 @@
 //!
 //! The commands that operators type are in the crate `cli`. This crate has no state.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 mod audit;
 mod authentication;
 mod authorisation;

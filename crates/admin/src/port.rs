@@ -132,9 +132,7 @@ async fn serve_until(port: AdminPort, service: AdminService, stop: BoxFuture<'st
         tokio::time::sleep(CLOSE_LIMIT).await;
     };
     tokio::select! {
-        served = serving => if let Err(error) = served {
-            tracing::error!(%error, "the admin port failed and no longer serves requests");
-        },
+        served = serving => served.expect("the admin port works"),
         // Dropping `serving` closes the remaining connections.
         () = out_of_time => {}
     }

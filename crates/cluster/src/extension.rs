@@ -5,7 +5,7 @@
 //! | propose a command | [`Node::request`] with [`Router::call`](crate::Router::call); [`Node::execute`] for the metadata |
 //! | read a partition that this node leads | its [`PartitionHandle`](crate::PartitionHandle) |
 //! | learn of work, and of leadership | [`Node::wakeups`], and the handle's `watch_leadership` |
-//! | share the node between tenants | [`Node::background`] |
+//! | run background work | [`Node::supervisor`]; [`Jobs`] or [`Node::background`] for that of tenants |
 //! | encrypt and decrypt bodies | [`Node::keys`] |
 //! | respond to a peer | [`Node::serve_samples`] |
 //!
@@ -20,12 +20,14 @@ use hikyaku_metadata::{QueueRecord, message_group_partition};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{PartitionId, QueueId};
 use hikyaku_raft::Peers;
+use hikyaku_tasks::Supervisor;
 use tokio::time::Instant;
 
 pub use crate::api::messages::unexpected;
 pub use crate::api::restore::Prepared;
 pub use crate::clock::millis;
 pub use crate::encryption::data_keys::DataKeys;
+pub use crate::jobs::{Job, JobLimits, Jobs, Step};
 pub use crate::limits::background::Background;
 use crate::node::Node;
 pub use crate::partition::{DELIVERED_MAX, SENT_AT_BYTES, Wakeups, is_inherited, stamp, unstamp};
@@ -71,6 +73,11 @@ impl Node {
         &self.dissemination().release
     }
 
+    /// Spawns the long-lived tasks of this process.
+    pub fn supervisor(&self) -> &Supervisor {
+        self.peers().supervisor()
+    }
+
     /// The other nodes.
     pub fn peers(&self) -> &Peers {
         &self.view().peers
@@ -84,6 +91,11 @@ impl Node {
     /// The turns of tenants for background work.
     pub fn background(&self) -> &Background {
         &self.view().background
+    }
+
+    /// An empty set of jobs of one kind.
+    pub fn jobs<K>(&self) -> Jobs<K> {
+        Jobs::new(Arc::clone(&self.dissemination().view))
     }
 
     /// The signals of the partitions that this node leads.

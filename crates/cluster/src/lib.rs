@@ -11,6 +11,8 @@
 //! Not here: the SQS protocol (gateway), the services that use [`extension`] (records, delivery),
 //! consensus (raft), files (storage, below raft).
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 mod api;
 mod clock;
 mod consumer;
@@ -23,6 +25,7 @@ mod founding;
 mod health;
 mod ids;
 mod issuers;
+mod jobs;
 mod limits;
 mod metadata;
 mod node;
@@ -55,7 +58,6 @@ pub use founding::{
     KnownCluster, MemberAddress, find_cluster,
 };
 pub use health::{Condition, ConditionKind, Conditions};
-pub use hikyaku_raft::when_woken;
 pub use ids::{draw_uuid, draw_uuids};
 pub use issuers::fetcher::IssuerClient;
 pub use issuers::requests::{IssuerStatus, IssuerUnavailable};

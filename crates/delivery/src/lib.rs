@@ -5,6 +5,8 @@
 //!
 //! All progress is in the cluster. This crate has no state but caches, connections and its signing key.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 pub mod address;
 mod bus_plan;
 mod commands;
@@ -25,7 +27,7 @@ mod webhooks;
 use std::sync::Arc;
 
 use hikyaku_queue::PartitionId;
-use tokio::task::JoinSet;
+use hikyaku_tasks::Task;
 
 pub use commands::emit::{EMIT_BODIES_MAX, EMIT_BYTES_MAX};
 pub use commands::replays::{HistoryPage, ReplayStatus, RunningReplay};
@@ -45,16 +47,28 @@ pub use webhooks::config::WebhookConfig;
 pub use webhooks::endpoint::Endpoint;
 
 /// Relays outboxes, delivers to HTTP subscriptions, fires ticks and runs replays until the result is dropped.
-pub fn start(delivery: &Arc<Delivery>) -> JoinSet<()> {
-    let (node, mut tasks) = (&delivery.node, JoinSet::new());
-    for partition in (0..node.router().routes().len() as u32).map(PartitionId) {
-        tasks.spawn(relay::relay(Arc::clone(delivery), partition));
+pub fn start(delivery: &Arc<Delivery>) -> Vec<Task> {
+    let (node, supervisor) = (&delivery.node, delivery.node.supervisor());
+    if !node.has_storage() {
+        return Vec::new();
     }
-    tasks.spawn(webhooks::supervisor::supervise(
-        Arc::clone(node),
-        Arc::clone(delivery),
-    ));
-    tasks.spawn(firing::run(Arc::clone(node), Arc::clone(delivery)));
-    tasks.spawn(replay::supervise(Arc::clone(node), Arc::clone(delivery)));
+    let mut tasks = vec![
+        supervisor.spawn_restarting(
+            "webhooks",
+            delivery.clone(),
+            webhooks::supervisor::supervise,
+        ),
+        supervisor.spawn_restarting("ticks", delivery.clone(), firing::supervise),
+        supervisor.spawn_restarting(
+            "rule_timers",
+            delivery.clone(),
+            firing::maintain_rule_timers,
+        ),
+        supervisor.spawn_restarting("replays", delivery.clone(), replay::supervise),
+    ];
+    for partition in (0..node.router().routes().len() as u32).map(PartitionId) {
+        let relay = move |delivery| relay::relay(delivery, partition);
+        tasks.push(supervisor.spawn_restarting("relay", delivery.clone(), relay));
+    }
     tasks
 }

@@ -10,6 +10,8 @@
 //! Wire formats are in `hikyaku-aws`, `hikyaku-sqs` and `hikyaku-sns`; queues and messages are in `hikyaku-cluster`; fan-out and
 //! background deliveries are in `hikyaku-delivery`. This crate has no state but counters and caches.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 mod action_label;
 mod audit;
 mod auth;

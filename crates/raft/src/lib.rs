@@ -16,6 +16,8 @@
 //! What is absent: batching (the caller packs commands into entries), retries (the caller has the
 //! request id), and any knowledge of queues.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 mod blocking;
 mod config;
 mod consensus;
@@ -30,7 +32,6 @@ mod recovery;
 mod snapshot;
 mod tick;
 mod transport;
-mod when_woken;
 
 pub use blocking::DropInBackground;
 pub use config::RaftConfig;
@@ -58,4 +59,3 @@ pub use transport::processes::OtherProcess;
 pub use transport::space::{space_from_wire, space_to_wire};
 pub use transport::stats::{StreamStats, TransportStats};
 pub use transport::tls::{Credentials, CredentialsError, SecureNet};
-pub use when_woken::when_woken;

@@ -10,8 +10,8 @@ use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use hikyaku_proto::node as wire;
 use hikyaku_storage::{DiskSpace, Log, Work};
+use hikyaku_tasks::Task;
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 use tonic::Request;
 use tonic::service::interceptor::InterceptedService;
 
@@ -76,9 +76,9 @@ pub struct RaftNode {
     volume: Volume,
     beats: AtomicBool,
     memory_pressure: watch::Sender<MemoryPressure>,
-    tasks: Mutex<Vec<JoinHandle<()>>>,
+    tasks: Mutex<Vec<Task>>,
     stop: watch::Sender<bool>,
-    server: Mutex<Option<JoinHandle<()>>>,
+    server: Mutex<Option<Task>>,
     handler: HandlerSlot,
 }
 
@@ -185,10 +185,13 @@ impl RaftNode {
                 self.settings.heartbeat(),
                 Arc::clone(&elections.clock_is_far_off),
             );
-            self.sessions.spawn(Arc::clone(&elections).run_timers());
-            self.own(tokio::spawn(FastFailover { elections }.run()));
+            let supervisor = self.peers().supervisor();
+            self.sessions
+                .keep(supervisor.spawn_critical("elections", Arc::clone(&elections).run_timers()));
+            self.own(supervisor.spawn_critical("fast_failover", FastFailover { elections }.run()));
             // It goes on as long as anything is sent: what still leads during a stop is still heard.
-            self.sessions.spawn(run);
+            self.sessions
+                .keep(supervisor.spawn_critical("heartbeats", run));
             let checker = Checker {
                 directory: self.directory.clone(),
                 peers: self.peers().clone(),
@@ -196,27 +199,36 @@ impl RaftNode {
                 volume: self.volume.clone(),
                 clocks: self.sessions.clocks().clone(),
             };
-            self.own(tokio::spawn(checker.run()));
+            self.own(supervisor.spawn_restarting("stale_replica_check", checker, Checker::run));
         }
     }
 
     /// Starts the checkpoints and purges of all groups.
     pub fn start_maintenance(&self) {
-        let run = maintenance::run(
-            self.directory.clone(),
+        let (supervisor, groups) = (self.peers().supervisor(), self.directory.clone());
+        let state = (
+            groups.clone(),
             self.log.clone(),
             self.snapshots.clone(),
             self.settings.clone(),
         );
-        self.own(tokio::spawn(run));
-        let repair = repair::run(
-            self.directory.clone(),
-            self.log.clone(),
-            self.fetcher.clone(),
+        self.own(supervisor.spawn_restarting(
+            "checkpoints",
+            state,
+            |(groups, log, snapshots, settings)| maintenance::run(groups, log, snapshots, settings),
+        ));
+        let state = (groups.clone(), self.log.clone(), self.fetcher.clone());
+        self.own(
+            supervisor.spawn_restarting("repair", state, |(groups, log, fetcher)| {
+                repair::run(groups, log, fetcher)
+            }),
         );
-        self.own(tokio::spawn(repair));
-        let shrink = two_voters::run(self.directory.clone(), self.peers().clone());
-        self.own(tokio::spawn(shrink));
+        let state = (groups, self.peers().clone());
+        self.own(
+            supervisor.spawn_restarting("two_voters", state, |(groups, peers)| {
+                two_voters::run(groups, peers)
+            }),
+        );
     }
 
     /// The groups whose replica here is damaged beyond repair, and what was found. Each is closed for
@@ -324,15 +336,17 @@ impl RaftNode {
             .add_service(InterceptedService::new(probes, check.clone()))
             .add_service(InterceptedService::new(members, check));
         let mut stop = self.stop.subscribe();
-        let server = tokio::spawn(async move {
-            let stopped = async move {
-                // An error means that the node is gone, which is a stop as well.
-                stop.wait_for(|stop| *stop).await.ok();
-            };
-            if let Err(error) = server.serve_with_incoming_shutdown(incoming, stopped).await {
-                tracing::error!(%error, "the peer listener failed");
-            }
-        });
+        let server = self
+            .peers()
+            .supervisor()
+            .spawn_critical("peer_listener", async move {
+                let stopped = async move {
+                    // An error means that the node is gone, which is a stop as well.
+                    stop.wait_for(|stop| *stop).await.ok();
+                };
+                let served = server.serve_with_incoming_shutdown(incoming, stopped).await;
+                served.expect("the peer listener works");
+            });
         *self
             .server
             .lock()
@@ -450,28 +464,18 @@ impl RaftNode {
             .lock()
             .expect("no panic happens under this lock")
             .take();
-        if let Some(server) = server {
+        if let Some(mut server) = server {
             // Peers keep their connections open; they find another node when this one is gone.
-            let abort = server.abort_handle();
-            if tokio::time::timeout(PEERS_LIMIT, server).await.is_err() {
-                abort.abort();
-            }
+            tokio::time::timeout(PEERS_LIMIT, server.join()).await.ok();
         }
     }
 
     fn abort_tasks(&self) {
         self.hosting.abandon();
-        for task in self
-            .tasks
-            .lock()
-            .expect("no panic happens under this lock")
-            .drain(..)
-        {
-            task.abort();
-        }
+        self.tasks.lock().expect("no panic under this lock").clear();
     }
 
-    fn own(&self, task: JoinHandle<()>) {
+    fn own(&self, task: Task) {
         self.tasks
             .lock()
             .expect("no panic happens under this lock")
@@ -484,13 +488,5 @@ impl Drop for RaftNode {
         self.abort_tasks();
         self.sessions.stop();
         self.stop.send_replace(true);
-        if let Some(server) = self
-            .server
-            .get_mut()
-            .expect("no panic under this lock")
-            .take()
-        {
-            server.abort();
-        }
     }
 }

@@ -2,6 +2,8 @@
 //!
 //! Usage and audit records are entries of a `journal`, which is an internal queue. Time series are only in memory.
 
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 mod audit;
 mod journal;
 mod time_series;
@@ -10,7 +12,7 @@ mod usage;
 use std::sync::Arc;
 
 use hikyaku_cluster::Node;
-use tokio::task::JoinSet;
+use hikyaku_tasks::Task;
 
 use audit::buffer::AuditBuffer;
 use audit::writer::write_audit_log;
@@ -45,7 +47,7 @@ pub struct Records {
     /// The cluster's usage, as far as this process has read it. The lock lets one reader at a time advance it.
     usage_history: tokio::sync::Mutex<History>,
     time_series: Arc<TimeSeries>,
-    _audit_writer: JoinSet<()>,
+    _audit_writer: Task,
 }
 
 impl Records {
@@ -55,8 +57,12 @@ impl Records {
         node.serve_samples(Arc::<TimeSeries>::downgrade(&time_series));
         let audit_buffer = Arc::<AuditBuffer>::default();
         Arc::new_cyclic(|records| {
-            let mut writer = JoinSet::new();
-            writer.spawn(write_audit_log(records.clone(), Arc::clone(&audit_buffer)));
+            let state = (records.clone(), Arc::clone(&audit_buffer));
+            let writer =
+                node.supervisor()
+                    .spawn_restarting("audit_log", state, |(records, buffer)| {
+                        write_audit_log(records, buffer)
+                    });
             Self {
                 node,
                 meter: Arc::default(),

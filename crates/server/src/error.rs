@@ -101,6 +101,9 @@ pub enum RunError {
     /// The setup of a development server failed.
     #[error(transparent)]
     Setup(Box<dyn std::error::Error + Send + Sync>),
+    /// A critical task has failed.
+    #[error(transparent)]
+    Task(#[from] hikyaku_tasks::TaskFailure),
     /// The node cannot start.
     #[error(transparent)]
     Start(#[from] StartError),

@@ -1,9 +1,10 @@
 //! The server process: its configuration, start and orderly stop.
 //!
 //! [`Loaded::load`] reads the configuration from defaults, a file, the environment and flags; [`serve`] runs a node with it
-//! until a signal stops the process; [`run`](run::run) starts the node without signal handlers, for tests.
+//! until a signal stops the process; [`run::run_on`] assembles the node, for it and for the simulation.
 
-mod blocking;
+#![cfg_attr(not(test), warn(clippy::disallowed_methods))]
+
 mod checks;
 pub mod config;
 mod credentials;
@@ -13,6 +14,7 @@ mod fault_signals;
 mod listeners;
 mod memory_limit;
 mod open_files;
+mod platform;
 mod process_resources;
 pub mod run;
 mod saved_series;
@@ -34,6 +36,7 @@ pub use credentials::transit::TransitError;
 pub use error::RunError;
 pub use fault_layer::read_faults_from_stdin;
 pub use hikyaku_metadata::TenantId;
+pub use platform::{OperatingSystem, Platform, ServeClients, ServeOperators};
 pub use serve::{OnHangup, ServeError, is_hangup_ignored, serve, serve_with};
 pub use startup::{LocalTenant, Setup, StartupHook};
 pub use telemetry::start as start_logging;

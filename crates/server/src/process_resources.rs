@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use hikyaku_gateway::Gateway;
-use hikyaku_records::{Records, Resources, Sampling};
+use hikyaku_records::Resources;
 use hikyaku_storage::{Log, LogStats};
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
@@ -28,16 +28,10 @@ struct Counters {
     log: Option<LogStats>,
 }
 
-/// Starts to report the samples of this process. A router has no log.
-pub(crate) fn start_sampling(
-    records: &Arc<Records>,
-    config: &Config,
-    gateway: Arc<Gateway>,
-    log: Option<Log>,
-) -> Sampling {
+pub(crate) fn of(config: &Config, gateway: Arc<Gateway>, log: Option<Log>) -> Box<dyn Resources> {
     let cores = std::thread::available_parallelism().ok();
     let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
-    let resources = ProcessResources {
+    Box::new(ProcessResources {
         last: Counters::read(log.as_ref()),
         gateway,
         log,
@@ -48,8 +42,7 @@ pub(crate) fn start_sampling(
             ("connections_max", Some(config.limits.connections as u64)),
             ("descriptors_max", getrlimit(Resource::Nofile).current),
         ],
-    };
-    Sampling::start(Arc::clone(records), Box::new(resources))
+    })
 }
 
 impl Resources for ProcessResources {

@@ -1,74 +1,94 @@
-//! Starts the parts of a node in order, and stops them in reverse.
+//! Assembles a node, for production and the simulation: starts its parts in order, and stops them in reverse.
 //!
 //! Start: the ports of clients and operators (first, so that a port in use is found before anything is opened), the volume
 //! and the node's id, the log with its recovery, the replicas; then clients are served. Stop: clients are sent to other nodes,
 //! the replicas write their last checkpoints, the log gets its closing mark.
 
-use crate::blocking::blocking;
 use crate::config::Config;
 use crate::credentials::access_keys::AccessFiles;
-use crate::credentials::issuers::HttpIssuers;
 use crate::credentials::reload::Reloader;
 use crate::credentials::sealing_keys::SealingFile;
 use crate::credentials::tls::Certificate;
 use crate::credentials::transit::Transit;
 use crate::error::RunError;
-use crate::fault_layer;
 use crate::listeners::clients::{ClientListener, Tls};
 use crate::listeners::operators::OperatorListener;
 use crate::listeners::peers::PeerNetwork;
-use crate::process_resources::start_sampling;
+use crate::platform::{OperatingSystem, Platform};
 use crate::saved_series::SavedSeries;
 use crate::shutdown::{Shutdown, StopReason, stop_requested};
 use crate::startup::{self, LocalTenant, StartupHook};
 use crate::storage_metrics;
 use crate::traces::Exporter;
-use crate::volume::catalogue_store;
-use crate::volume::completeness;
 use crate::volume::level_marker::LevelMarker;
-use crate::volume::membership::{Membership, retry_while_full};
-use crate::volume::node_id;
-use crate::volume::permissions;
+use crate::volume::membership::retry_while_full;
+use crate::volume::storage::Storage;
 use crate::volume::time_notes::VolumeTime;
+use futures_util::future::{BoxFuture, OptionFuture};
 use hikyaku_cluster::{
-    Clock, Entropy, Founded, Founding, FoundingSettings, KnownCluster, MemoryCopy, Node, NodeParts,
-    NodeSettings, PartitionLimits, PeerWallClock, StartError, SystemClock, SystemEntropy,
-    WrappingKeys, find_cluster,
+    Clock, Founded, Founding, KnownCluster, MemoryCopy, Node, NodeParts, NodeSettings,
+    PartitionLimits, StartError, SystemEntropy, WrappingKeys, find_cluster,
 };
 use hikyaku_gateway::StartupGate;
 use hikyaku_metadata::{JoinNode, PlacementLimits};
-use hikyaku_raft::{FoundingPeers, Identity, Net, Peers, Process, RaftNode, certificate_name};
+use hikyaku_raft::{FoundingPeers, Identity, Net, Peers, certificate_name};
+use hikyaku_records::Sampling;
 use hikyaku_records::{Metering, Records};
-use hikyaku_storage::{Disk, Log, LogConfig, OpenError, RealDisk, Work, quarantine};
+use hikyaku_storage::Disk;
+use hikyaku_tasks::Task;
 use std::future::Future;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::{oneshot, watch};
-
-/// Directory of the catalogue's copy in the volume. It may be deleted while the node does not run.
-const CATALOGUE_DIR: &str = "catalogue.sled";
 
 /// Runs a node until `stop_signal` completes, then stops it in order.
 pub async fn run(
     config: Config,
     stop_signal: impl Future<Output = ()> + Send + 'static,
 ) -> Result<(), RunError> {
-    let (_, reloads) = watch::channel(0);
-    run_reloading(config, stop_signal, reloads, None).await
+    let (platform, (_, reloads)) = (Arc::new(OperatingSystem::default()), watch::channel(0));
+    run_on(platform, config, stop_signal, reloads, None).await
 }
 
-/// The same, and reads certificates, sealing keys, the secrets of access keys and the policies of users again each time
-/// that `reloads` changes.
-pub async fn run_reloading(
+/// The same on a given machine. It reads certificates, sealing keys, the secrets of access keys and the policies of
+/// users again each time that `reloads` changes.
+///
+/// If a critical task fails, it returns at once: a graceful shutdown may need that task, and a crash loses nothing.
+pub async fn run_on(
+    platform: Arc<dyn Platform>,
     config: Config,
     stop_signal: impl Future<Output = ()> + Send + 'static,
     reloads: watch::Receiver<u64>,
     hook: Option<StartupHook>,
 ) -> Result<(), RunError> {
-    let clock = fault_layer::wrap_clock(Arc::new(SystemClock::new()));
+    let (supervisor, config) = (platform.supervisor(), Arc::new(config));
+    let running = open_ports_and_run(platform, config, Box::pin(stop_signal), reloads, hook);
+    tokio::select! {
+        ended = Box::pin(running) => ended,
+        failure = supervisor.failure() => Err(failure.into()),
+    }
+}
+
+/// What a node has before it opens its volume.
+struct Prepared {
+    platform: Arc<dyn Platform>,
+    config: Arc<Config>,
+    clients: ClientListener,
+    net: Arc<dyn Net>,
+    clock: Arc<dyn Clock>,
+    wrapping: WrappingKeys,
+}
+
+async fn open_ports_and_run(
+    platform: Arc<dyn Platform>,
+    config: Arc<Config>,
+    stop_signal: BoxFuture<'static, ()>,
+    reloads: watch::Receiver<u64>,
+    hook: Option<StartupHook>,
+) -> Result<(), RunError> {
+    let clock = platform.clock();
     let every = Duration::from_millis(config.tls.reload_ms);
-    let mut reloader = Reloader::new(every, reloads);
+    let mut reloader = Reloader::new(platform.supervisor(), every, reloads);
     let sealing_file = config.auth.sealing_key_file.as_deref();
     let sealing_file = sealing_file.map(SealingFile::open).transpose()?;
     let sealing = sealing_file.as_ref().map(SealingFile::keys);
@@ -82,15 +102,20 @@ pub async fn run_reloading(
     let tls = tls.map(|files| Tls::open(files, &clock)).transpose()?;
     let mut operators_tls = tls.as_ref().map(Tls::admin_port);
     let access = AccessFiles {
-        config: Arc::new(config.clone()),
+        config: Arc::clone(&config),
         sealing: sealing.clone(),
         clock: Arc::clone(&clock),
     };
     let (open_gate, is_open) = watch::channel(false);
     let gate = hook.is_some().then(|| StartupGate::new(is_open));
-    let clients =
-        ClientListener::open(access, tls, gate.unwrap_or_default(), &mut reloader).await?;
-    let peer_network = PeerNetwork::open(&config, &clock, &mut reloader)?;
+    let clients = ClientListener::open(
+        &*platform,
+        access,
+        tls,
+        gate.unwrap_or_default(),
+        &mut reloader,
+    )?;
+    let peer_network = PeerNetwork::open(platform.net(), &config, &clock, &mut reloader)?;
     if let Some(metrics) = peer_network.metrics() {
         clients.add_metrics(Arc::new(move |page| metrics.write(page)));
     }
@@ -101,8 +126,8 @@ pub async fn run_reloading(
         clients.add_metrics(Arc::new(move |page| metrics.write(page)));
         reloader.add(certificate);
     }
-    let operators = OperatorListener::open(&config, operators_tls, sealing, &clients);
-    let mut operators = operators.await?;
+    let mut operators =
+        OperatorListener::open(&*platform, &config, operators_tls, sealing, &clients)?;
     let tenant = LocalTenant {
         gateway: clients.gateway(),
         tenant: config.auth.default_tenant(),
@@ -117,224 +142,195 @@ pub async fn run_reloading(
             Err(error) = startup => drop(report_failure.send(error)),
         }
     };
-    let ended = if config.roles.storage {
-        run_storage(
-            config,
-            clients,
-            &mut operators,
-            peer_network.net(),
-            clock,
-            wrapping,
-            stop_signal,
-        )
-        .await
-    } else {
-        run_router(
-            config,
-            clients,
-            &mut operators,
-            peer_network.net(),
-            clock,
-            wrapping,
-            stop_signal,
-        )
-        .await
+    let prepared = Prepared {
+        platform,
+        config,
+        clients,
+        net: peer_network.net(),
+        clock,
+        wrapping,
     };
-    reloader.close().await;
+    let ended = Box::pin(run_node(prepared, &mut operators, Box::pin(stop_signal))).await;
+    drop(reloader);
     operators.close().await;
     ended?;
     tracing::info!("stopped");
     failure.try_recv().map_or(Ok(()), Err)
 }
 
-/// Runs a node without a volume, which only forwards requests. It has a new id at every start.
-async fn run_router(
-    config: Config,
-    clients: ClientListener,
+/// A router has no volume, and a new id at every start. It only forwards requests.
+async fn run_node(
+    prepared: Prepared,
     operators: &mut OperatorListener,
-    net: Arc<dyn Net>,
-    clock: Arc<dyn Clock>,
-    wrapping: WrappingKeys,
-    stop_signal: impl Future<Output = ()> + Send + 'static,
+    mut stop_signal: BoxFuture<'static, ()>,
 ) -> Result<(), RunError> {
-    let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
-    let id = entropy.draw_nonzero_u64();
+    let Prepared {
+        platform,
+        config,
+        clients,
+        net,
+        clock,
+        wrapping,
+    } = prepared;
+    let opening = config.roles.storage.then(|| {
+        warn_without_zone(&config);
+        Storage::open(&platform, &config, Arc::clone(&net), Arc::clone(&clock))
+    });
+    let storage = OptionFuture::from(opening).await.transpose()?;
+    let storage = storage.as_ref();
+    let peers = match storage {
+        Some(storage) => {
+            let log = storage.log.clone();
+            clients.add_metrics(Arc::new(move |page| {
+                storage_metrics::write(&log.stats(), page)
+            }));
+            operators.set_founding(&storage.founding);
+            storage.raft.peers().clone()
+        }
+        None => Peers::supervised(
+            platform.supervisor(),
+            Arc::clone(&net),
+            Identity::new(platform.new_node_id()),
+            [],
+        ),
+    };
+    let id = peers.identity().node();
     let traces = Exporter::start(&config, id, &clients)?;
-    let known: Vec<String> = config
-        .cluster
-        .peers
-        .iter()
-        .map(|peer| peer.0.clone())
-        .collect();
-    let founding_peers = FoundingPeers::new(Arc::clone(&net));
-    let mut stop_signal = Box::pin(stop_signal);
     let stop_times = config.limits.stop_times();
     let found = tokio::select! {
-        found = find_cluster(&founding_peers, &known, |status| clients.set_startup_status(status)) => found,
+        found = join_cluster(&config, storage, net, &clients) => found?,
         reason = stop_requested(&mut stop_signal, operators.stop_orders()) => {
             let mut shutdown = Shutdown::start(reason, stop_times.at_once());
             clients.close(&mut shutdown).await;
+            if let Some(storage) = storage {
+                storage.raft.stop().await;
+                storage.log.clone().close().await;
+            }
             return shutdown.finish().map_err(RunError::Refused);
         }
     };
-    let identity = Identity::new(id);
-    let peers = Peers::new(net, identity, []);
     set_members(&peers, &found, &config);
     let parts = NodeParts {
         peers,
-        replicas: None,
+        replicas: storage.map(|storage| Arc::clone(&storage.raft)),
         clock,
-        entropy,
-        catalogue: Arc::new(MemoryCopy::default()),
-        time_notes: None,
+        entropy: Arc::new(SystemEntropy),
+        catalogue: storage.map_or_else(
+            || Arc::new(MemoryCopy::default()) as _,
+            |storage| Arc::clone(&storage.catalogue),
+        ),
+        time_notes: storage.map(|storage| Arc::new(VolumeTime::new(storage.disk.clone())) as _),
         wrapping,
-        observer: None,
+        observer: platform.observer(),
     };
-    let settings = node_settings(&config, id, found.cluster, false);
-    let node = Node::start(settings, parts).await?;
-    let records = Records::start(Arc::clone(&node));
+    let node = start_node(node_settings(&config, id, found.cluster), parts, storage).await?;
+    let (records, log) = (
+        Records::start(Arc::clone(&node)),
+        storage.map(|storage| storage.log.clone()),
+    );
+    let mut series = None;
+    if storage.is_some() {
+        node.start_issuer_fetcher(platform.issuers());
+        series = platform
+            .series_file(&config)
+            .map(|file| SavedSeries::load(Arc::clone(&records), file));
+    }
     let metering = Metering::start(Arc::clone(&records));
-    let sampling = start_sampling(&records, &config, clients.gateway(), None);
-    let mut delivering = hikyaku_delivery::start(&clients.set_node(&records));
+    let resources = platform.resources(&config, clients.gateway(), log.clone());
+    let sampling = Sampling::start(Arc::clone(&records), resources);
+    let delivering = hikyaku_delivery::start(&clients.set_node(&records));
     operators.set_node(&records);
-    let reason = stop_requested(stop_signal, operators.stop_orders()).await;
+    platform.started(&records, clients.gateway(), log);
+
+    let mut level_marker = storage.map(|storage| LevelMarker::new(storage.disk.clone()));
+    let volume = storage.zip(level_marker.as_mut());
+    let volume =
+        volume.map(|(storage, marker)| keep_volume_current(&node, &storage.founding, marker));
+    let reason = tokio::select! {
+        reason = stop_requested(stop_signal, operators.stop_orders()) => reason,
+        refusal = node.refused() => StopReason::Refused(refusal),
+        Some(error) = OptionFuture::from(volume) => return Err(error),
+    };
+
     let mut shutdown = Shutdown::start(reason, stop_times);
     clients.close(&mut shutdown).await;
-    delivering.shutdown().await;
+    Task::stop_all(delivering).await;
     tokio::join!(metering.stop(), sampling.stop());
     shutdown.transfer_leaderships(&node).await;
     records.close_audit_log().await;
     node.stop().await;
+    if let Some((storage, mut level_marker)) = storage.zip(level_marker) {
+        level_marker.update(&node).await;
+        storage.log.clone().close().await;
+    }
+    OptionFuture::from(series.map(SavedSeries::save)).await;
     traces.stop().await;
     shutdown.finish().map_err(RunError::Refused)
 }
 
-async fn run_storage(
-    config: Config,
-    clients: ClientListener,
-    operators: &mut OperatorListener,
+/// Finds the cluster. A storage node without one bootstraps it with its peers, or alone if it has none.
+async fn join_cluster(
+    config: &Config,
+    storage: Option<&Storage>,
     net: Arc<dyn Net>,
-    clock: Arc<dyn Clock>,
-    wrapping: WrappingKeys,
-    stop_signal: impl Future<Output = ()> + Send + 'static,
-) -> Result<(), RunError> {
-    let entropy: Arc<dyn Entropy> = Arc::new(SystemEntropy);
-    warn_without_zone(&config);
-    let disk = fault_layer::wrap_disk(open_volume(&config.data_dir)?);
-    let incomplete = |source| RunError::Volume {
-        path: config.data_dir.clone(),
-        source,
+    clients: &ClientListener,
+) -> Result<KnownCluster, RunError> {
+    let (peers, report) = (FoundingPeers::new(net), |status| {
+        clients.set_startup_status(status)
+    });
+    let Some(storage) = storage else {
+        let known: Vec<_> = config
+            .cluster
+            .peers
+            .iter()
+            .map(|peer| peer.0.clone())
+            .collect();
+        return Ok(find_cluster(&peers, &known, report).await);
     };
-    completeness::check_files(&*disk).map_err(incomplete)?;
-    let id = node_id::of_volume(&*disk, &*entropy)?;
-    let traces = Exporter::start(&config, id, &clients)?;
-    let membership = Arc::new(Membership::new(Arc::clone(&disk)));
-    if membership.is_copy().map_err(RunError::Membership)? {
-        return Err(RunError::Copy);
-    }
-    let process = entropy.draw_nonzero_u64();
-    let founding = Arc::new(founding(&config, id, process, &membership, &entropy)?);
-    let mut level_marker = LevelMarker::new(Arc::clone(&disk));
-    let time_notes = VolumeTime::new(Arc::clone(&disk));
-    let storage = config.storage.clone();
-    // A node without peers cannot get lost replicas back from others.
-    let others = config.cluster.peers.len() > 1 && !founding.founds_groups();
-    let log = blocking(move || open_log(&disk, &storage, others)).await?;
-    completeness::check_membership(&membership, !log.groups().is_empty()).map_err(incomplete)?;
-    let shown = log.clone();
-    clients.add_metrics(Arc::new(move |page| {
-        storage_metrics::write(&shown.stats(), page);
-    }));
-    let directory = config.data_dir.join(CATALOGUE_DIR);
-    let catalogue = blocking(move || catalogue_store::open(&directory)).await?;
+    report("waiting for cluster bootstrap".to_owned());
+    let found = storage.founding.join_or_found(&peers, report).await;
+    found.map_err(RunError::Membership)
+}
 
-    let identity = match config.cluster.address() {
-        Some(address) => Identity::new(id).in_process(Process {
-            id: process,
-            address: address.0,
-        }),
-        None => Identity::new(id),
+async fn start_node(
+    mut settings: NodeSettings,
+    parts: NodeParts,
+    storage: Option<&Storage>,
+) -> Result<Arc<Node>, RunError> {
+    let Some(Storage {
+        founding,
+        membership,
+        ..
+    }) = storage
+    else {
+        return Ok(Node::start(settings, parts).await?);
     };
-    let peers = Peers::new(Arc::clone(&net), identity, []);
-    let told = Arc::new(PeerWallClock(Arc::clone(&clock)));
-    let raft = RaftNode::new(config.raft.clone(), log.clone(), peers, told, Work::Thread)?;
-    if let Some(address) = config.cluster.peer_listen {
-        let listening = raft.serve(address.to_string(), Arc::clone(&founding) as _);
-        let failed = |source| RunError::ListenForPeers { address, source };
-        listening.await.map_err(failed)?;
-    }
-    operators.set_founding(&founding);
-    clients.set_startup_status("waiting for cluster bootstrap".to_owned());
-    let mut stop_signal = Box::pin(stop_signal);
-    let founding_peers = FoundingPeers::new(net);
-    let stop_times = config.limits.stop_times();
-    let found = tokio::select! {
-        found = founding.join_or_found(&founding_peers, |status| clients.set_startup_status(status)) => {
-            found.map_err(RunError::Membership)?
-        }
-        reason = stop_requested(&mut stop_signal, operators.stop_orders()) => {
-            let mut shutdown = Shutdown::start(reason, stop_times.at_once());
-            clients.close(&mut shutdown).await;
-            raft.stop().await;
-            log.close().await;
-            return shutdown.finish().map_err(RunError::Refused);
-        }
-    };
-    set_members(raft.peers(), &found, &config);
-    let settings = NodeSettings {
-        bootstrapped_at_latest_level: membership
-            .resume_bootstrap(founding.founds_groups())
-            .map_err(RunError::Membership)?,
-        ..node_settings(&config, id, found.cluster, founding.founds_groups())
-    };
-    let parts = NodeParts {
-        peers: raft.peers().clone(),
-        replicas: Some(Arc::new(raft)),
-        clock,
-        entropy,
-        catalogue,
-        time_notes: Some(Arc::new(time_notes)),
-        wrapping,
-        observer: None,
-    };
+    settings.founds_groups = founding.founds_groups();
+    let resumed = membership.resume_bootstrap(settings.founds_groups);
+    settings.bootstrapped_at_latest_level = resumed.map_err(RunError::Membership)?;
     let started = Node::start(settings, parts).await;
-    if let Err(StartError::Copied { .. }) = &started {
-        membership.mark_copy().map_err(RunError::Membership)?;
+    match &started {
+        Ok(node) => founding.set_node(node),
+        Err(StartError::Copied { .. }) => membership.mark_copy().map_err(RunError::Membership)?,
+        Err(_) => {}
     }
-    let node = started?;
-    founding.set_node(&node);
-    node.start_issuer_fetcher(Arc::new(HttpIssuers::from_environment()));
-    let records = Records::start(Arc::clone(&node));
-    let metering = Metering::start(Arc::clone(&records));
-    let series = SavedSeries::load(Arc::clone(&records), &config.data_dir);
-    let sampling = start_sampling(&records, &config, clients.gateway(), Some(log.clone()));
-    let mut delivering = hikyaku_delivery::start(&clients.set_node(&records));
-    operators.set_node(&records);
-    let groups_founded = async {
+    Ok(started?)
+}
+
+/// Records the end of the bootstrap and each new format level in the volume. Returns only after a failure.
+async fn keep_volume_current(
+    node: &Node,
+    founding: &Founding,
+    marker: &mut LevelMarker,
+) -> RunError {
+    let bootstrap = async {
         node.groups_founded().await;
-        match retry_while_full(|| founding.groups_founded()).await {
-            Ok(()) => std::future::pending().await,
-            Err(error) => RunError::Membership(error),
-        }
+        retry_while_full(|| founding.groups_founded()).await
     };
-    let reason = tokio::select! {
-        reason = stop_requested(stop_signal, operators.stop_orders()) => reason,
-        refusal = node.refused() => StopReason::Refused(refusal),
-        never = level_marker.follow(&node) => match never {},
-        error = groups_founded => return Err(error),
-    };
-    let mut shutdown = Shutdown::start(reason, stop_times);
-    clients.close(&mut shutdown).await;
-    delivering.shutdown().await;
-    tokio::join!(metering.stop(), sampling.stop());
-    shutdown.transfer_leaderships(&node).await;
-    records.close_audit_log().await;
-    node.stop().await;
-    level_marker.update(&node).await;
-    log.close().await;
-    series.save().await;
-    traces.stop().await;
-    shutdown.finish().map_err(RunError::Refused)
+    tokio::select! {
+        Err(error) = bootstrap => RunError::Membership(error),
+        never = marker.follow(node) => match never {},
+    }
 }
 
 /// Sets the addresses of the other nodes and, with TLS, the names that their certificates must have. Later the metadata keep
@@ -363,62 +359,7 @@ fn warn_without_zone(config: &Config) {
     }
 }
 
-fn open_volume(path: &Path) -> Result<Arc<dyn Disk>, RunError> {
-    let failed = |source| RunError::Volume {
-        path: path.to_owned(),
-        source,
-    };
-    permissions::create_private(path).map_err(failed)?;
-    Ok(Arc::new(RealDisk::open(path).map_err(failed)?))
-}
-
-/// Opens the log. If it is damaged where votes or entries may have been lost, and other nodes have replicas (`others`), it is
-/// quarantined: this node's replicas are lost, and the cluster places new ones here.
-fn open_log(disk: &Arc<dyn Disk>, storage: &LogConfig, others: bool) -> Result<Log, RunError> {
-    let open = || Log::open(Arc::clone(disk), storage.clone(), Work::Thread);
-    match open() {
-        Err(damage @ OpenError::Damaged { .. }) if others => {
-            let failed = |source| RunError::SetAside { source };
-            let names = quarantine(&**disk).map_err(failed)?;
-            tracing::error!(
-                %damage, ?names,
-                "quarantined the corrupted log; this node's replicas will be rebuilt from other nodes"
-            );
-            let log = open()?;
-            log.count_quarantined(&damage);
-            Ok(log)
-        }
-        opened => Ok(opened?),
-    }
-}
-
-/// How this node joins or founds a cluster; without peers it founds its own.
-fn founding(
-    config: &Config,
-    node: u64,
-    process: u64,
-    membership: &Arc<Membership>,
-    entropy: &Arc<dyn Entropy>,
-) -> Result<Founding, RunError> {
-    let cluster = &config.cluster;
-    let settings = FoundingSettings {
-        node,
-        address: cluster.address().map(|own| own.0).unwrap_or_default(),
-        peers: cluster.peers.iter().map(|peer| peer.0.clone()).collect(),
-        partitions: cluster.partitions,
-        replication: cluster.replication.into(),
-        process,
-    };
-    let volume = Arc::clone(membership);
-    Founding::open(settings, volume, Arc::clone(entropy)).map_err(RunError::Membership)
-}
-
-fn node_settings(
-    config: &Config,
-    node: u64,
-    cluster: Founded,
-    founds_groups: bool,
-) -> NodeSettings {
+fn node_settings(config: &Config, node: u64, cluster: Founded) -> NodeSettings {
     let contacts = config.cluster.peers.iter();
     let contacts = contacts.map(|peer| peer.0.clone());
     NodeSettings {
@@ -428,7 +369,7 @@ fn node_settings(
         copy_of: cluster.copy_of,
         founders: cluster.founders,
         contacts: contacts.collect(),
-        founds_groups,
+        founds_groups: false,
         bootstrapped_at_latest_level: false,
         partitions: cluster.partitions,
         limits: PartitionLimits::default(),
@@ -456,29 +397,5 @@ fn placement_limits(replace_after_ms: u64) -> PlacementLimits {
         abandon_after_ms: usual.abandon_after_ms.min(replace_after_ms),
         replace_after_ms,
         ..usual
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use hikyaku_storage::SimDisk;
-
-    #[tokio::test(crate = "seeded")]
-    async fn damage_that_set_a_log_aside_is_counted() {
-        let disk = SimDisk::new(1);
-        let storage = LogConfig::small();
-        let shared: Arc<dyn Disk> = Arc::new(disk.clone());
-        let log = open_log(&shared, &storage, true).unwrap();
-        assert_eq!(log.stats().damage.total(), 0);
-        log.close().await;
-        let newest = disk.files().into_iter().filter(|it| it.ends_with(".seg"));
-        let newest = newest.max().unwrap();
-        // In the head of its first batch, which was durable.
-        disk.flip_bit(&newest, 520, 0);
-        assert!(open_log(&shared, &storage, false).is_err());
-        let log = open_log(&shared, &storage, true).unwrap();
-        assert_eq!(log.stats().damage.costly(), 1);
-        log.close().await;
     }
 }

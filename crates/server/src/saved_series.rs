@@ -8,8 +8,6 @@ use std::sync::Arc;
 use hikyaku_records::Records;
 use tokio::task::{JoinHandle, spawn_blocking};
 
-const FILE: &str = "time-series.json";
-
 pub(crate) struct SavedSeries {
     records: Arc<Records>,
     path: PathBuf,
@@ -18,8 +16,7 @@ pub(crate) struct SavedSeries {
 
 impl SavedSeries {
     /// Loads and removes the file in the background.
-    pub(crate) fn load(records: Arc<Records>, data_dir: &Path) -> Self {
-        let path = data_dir.join(FILE);
+    pub(crate) fn load(records: Arc<Records>, path: PathBuf) -> Self {
         let (target, source) = (Arc::clone(&records), path.clone());
         let loading = spawn_blocking(move || {
             if let Err(error) = read(&target, &source)

@@ -8,13 +8,14 @@ use crate::config::{Config, ConfigError, Limits, Loaded, Origin, TopicsConfig};
 use crate::error::RunError;
 use crate::fault_signals;
 use crate::open_files::{self, Descriptors};
-use crate::run::run_reloading;
+use crate::platform::{OperatingSystem, Platform};
+use crate::run::run_on;
 use crate::startup::StartupHook;
 use crate::telemetry;
 use std::num::NonZeroUsize;
+use std::sync::Arc;
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::{oneshot, watch};
-use tokio::task::JoinHandle;
 use tracing::{info, warn};
 
 /// Why a process did not run to its orderly end.
@@ -92,18 +93,17 @@ pub fn serve_with(
         }
         let faults = (std::process::id() == 1).then(fault_signals::listen);
         let faults = faults.transpose().map_err(ServeError::Runtime)?;
-        let faults = faults.map(tokio::spawn);
+        let platform = Arc::new(OperatingSystem::default());
+        let supervisor = platform.supervisor();
+        let _faults = faults.map(|faults| supervisor.spawn_critical("fault_signals", faults));
         let reloads = signals.reloads.subscribe();
         let (stop, stopped) = oneshot::channel();
-        let signals = tokio::spawn(signals.watch(stop));
+        let _signals = supervisor.spawn_critical("signals", signals.watch(stop));
         let shutdown = async {
             // The task sends before it ends, so there is no error to handle.
             let _ = stopped.await;
         };
-        let result = run_reloading(loaded.config, shutdown, reloads, hook).await;
-        signals.abort();
-        faults.inspect(JoinHandle::abort);
-        Ok(result?)
+        Ok(run_on(platform, loaded.config, shutdown, reloads, hook).await?)
     })
 }
 

@@ -35,7 +35,6 @@ pub const SOURCE: Topology = Topology {
 pub const TARGET: Topology = Topology {
     encrypts: true,
     entry_bytes: 128 << 10,
-    cluster_id: SOURCE.cluster_id + 1,
     ..Topology::THREE_REPLICAS
 };
 
@@ -75,7 +74,7 @@ pub fn simulate<T: 'static>(
                 // The cluster has been bootstrapped when it creates a queue.
                 client
                     .clone()
-                    .create_queue(&format!("first-{}", topology.cluster_id), json!({}))
+                    .create_queue(&format!("first-{}", start.as_secs()), json!({}))
                     .await;
                 admin.ensure_encryption().await;
                 drop(sender.send(work(client, admin).await));

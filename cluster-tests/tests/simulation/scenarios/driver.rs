@@ -14,12 +14,13 @@ use rand::seq::SliceRandom;
 use rand::{RngExt, SeedableRng};
 use turmoil::Sim;
 
-use crate::machine::{Ended, Machine, PARTITIONS};
+use crate::machine::{Ended, Machine};
 use crate::options::client::Client;
 use crate::ports::{MachineClocks, Slept};
 use crate::queues::Dialer;
 use crate::replicas;
 use crate::runner::Outcome;
+use crate::site::PARTITIONS;
 use crate::site::{Site, Topology, host, simulation};
 use crate::tenants::{self, Load, PROBED, Queue, Tenants};
 
@@ -157,6 +158,19 @@ impl Driver {
         self.running.remove(&number);
         self.sim.crash(host(number));
         self.machine(number).died(CrashKind::PowerCut);
+    }
+
+    /// Waits until a process exits by itself.
+    pub fn expect_exit(&mut self, number: u64) -> Ended {
+        self.running.remove(&number);
+        let ended = self.wait("exit", EVENTUALLY, |cluster| {
+            cluster
+                .machine(number)
+                .take_end()
+                .ok_or("it runs".to_owned())
+        });
+        self.kill(number);
+        ended
     }
 
     /// Stops a machine's clocks and holds all its traffic, or lets both continue.

@@ -12,8 +12,8 @@ use hikyaku_queue::PartitionId;
 use tokio::task::JoinHandle;
 
 use super::driver::Driver;
-use crate::machine::PARTITIONS;
 use crate::queues::{Dialer, Kind, create_queue};
+use crate::site::PARTITIONS;
 use crate::site::host;
 use crate::tenants::PROBED;
 use crate::topics::Fanout;

@@ -13,6 +13,7 @@ mod fanouts;
 pub mod flow_control;
 mod histories;
 pub mod large_state;
+pub mod life_cycle;
 pub mod limits;
 pub mod outage;
 pub mod power;

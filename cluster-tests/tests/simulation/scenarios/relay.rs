@@ -12,8 +12,8 @@ use rand::RngExt;
 
 use super::driver::Driver;
 use super::fanouts::Fanouts;
-use crate::machine::PARTITIONS;
 use crate::runner::Outcome;
+use crate::site::PARTITIONS;
 use crate::site::Topology;
 use crate::tenants::Load;
 

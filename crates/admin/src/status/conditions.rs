@@ -45,6 +45,7 @@ pub fn is_symptom(condition: &wire::Condition, node_down: bool, quorum_lost: boo
         | Kind::IssuerUnreachable
         | Kind::IssuerKeysUnknown
         | Kind::TimeUncertain
+        | Kind::TaskRestarted
         | Kind::EncryptionPending
         | Kind::KeyMissing
         | Kind::KeyServiceUnreachable

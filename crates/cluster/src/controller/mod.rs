@@ -6,7 +6,7 @@
 mod group_members;
 mod pending_calls;
 pub mod reconciler;
-pub mod redrive_runner;
+pub mod redrive;
 pub mod replica_balancer;
 mod transfer_backoff;
 
@@ -16,12 +16,10 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use hikyaku_metadata::{
-    ClusterRecord, Command, DescriptorDelivered, Envelope, Found, NodeRecord, PartitionEmptied,
-    Placement,
+    ClusterRecord, Command, DescriptorDelivered, Found, NodeRecord, PartitionEmptied, Placement,
 };
-use hikyaku_queue::{Descriptor, Operation, PartitionId, QueueId, Reply, RequestId};
+use hikyaku_queue::{Descriptor, Operation, PartitionId, QueueId, Reply};
 use hikyaku_raft::{Group, Leadership, until_tick};
-use tokio::sync::watch;
 
 use crate::metadata::control_plane::ControlPlane;
 use crate::ports::Entropy;
@@ -38,13 +36,11 @@ const DELIVERIES_AT_ONCE: usize = 16;
 /// How many of them may be for one partition.
 const DELIVERIES_PER_PARTITION: usize = 16;
 
-/// How long the controller's own commands may be under way, in log time.
-const BUDGET_MS: u64 = 20_000;
-
 /// The number of the first key that seals receipt handles.
 const FIRST_HANDLE_KEY: u32 = 1;
 
 /// The cluster to found, if there is none yet.
+#[derive(Clone)]
 pub struct NewCluster {
     /// Its id.
     pub cluster_id: u128,
@@ -89,8 +85,10 @@ impl Controller {
         }
     }
 
-    /// Runs until `stop` is true.
-    pub async fn run(self, mut stop: watch::Receiver<bool>) {
+    /// Runs until it is dropped or the replica is closed.
+    pub async fn run(self) {
+        // A predecessor may have failed while it served.
+        self.control.set_serving(false);
         let mut leadership = self.group.watch_leadership();
         let mut applied = self.group.watch_applied();
         let mut serving = None;
@@ -125,7 +123,6 @@ impl Controller {
             };
             // Work that is cut off here is found again in the replicated state.
             tokio::select! {
-                _ = stop.wait_for(|stop| *stop) => return,
                 () = work => {}
                 changed = leadership.changed() => {
                     if changed.is_err() {
@@ -136,7 +133,6 @@ impl Controller {
                 }
             }
             tokio::select! {
-                _ = stop.wait_for(|stop| *stop) => return,
                 changed = leadership.changed() => {
                     if changed.is_err() {
                         return;
@@ -282,14 +278,6 @@ impl Controller {
 
     /// Whether the command was applied here. If not, another leader has the duties.
     async fn execute(&self, command: Command) -> bool {
-        let Some(now_ms) = self.control.now_ms() else {
-            return false;
-        };
-        let envelope = Envelope {
-            request_id: RequestId(self.entropy.draw_u128()),
-            not_after: now_ms + BUDGET_MS,
-            command,
-        };
-        self.control.execute_here(&envelope).await.is_ok()
+        self.control.execute_as_leader(command).await
     }
 }

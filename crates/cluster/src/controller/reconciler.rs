@@ -37,6 +37,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const REPORT_AFTER: Duration = Duration::from_secs(15);
 
 /// Runs on every node with a replica of the metadata.
+#[derive(Clone)]
 pub struct Reconciler {
     /// The replica.
     pub group: Group<MetadataMachine>,

@@ -37,6 +37,7 @@ const CHANGE_LIMIT: Duration = Duration::from_secs(20);
 const TRANSFER_LIMIT: Duration = Duration::from_secs(2);
 
 /// Runs on every node with a replica of the metadata, and acts only on the leader.
+#[derive(Clone)]
 pub struct ReplicaBalancer {
     /// What is known of the cluster.
     pub view: Arc<ClusterView>,

@@ -22,6 +22,7 @@ const BOOTSTRAP_WINDOW: Duration = Duration::from_secs(60);
 const REPORT_AFTER: Duration = Duration::from_secs(5);
 
 /// Runs on every node with a replica of the metadata, and acts only on the leader.
+#[derive(Clone)]
 pub struct LevelRaiser {
     /// Knows the level that each member last reported.
     pub dissemination: Arc<Dissemination>,

@@ -39,11 +39,13 @@ pub enum ConditionKind {
     EncryptionPending,
     /// All recent tokens of an issuer have keys that it does not publish.
     IssuerKeysUnknown,
+    /// A background task has recently failed, and was restarted.
+    TaskRestarted,
 }
 
 impl ConditionKind {
     /// Every kind.
-    pub const ALL: [Self; 18] = [
+    pub const ALL: [Self; 19] = [
         Self::StaleVolume,
         Self::DivergedReplica,
         Self::CatalogueStale,
@@ -62,6 +64,7 @@ impl ConditionKind {
         Self::TimeUncertain,
         Self::EncryptionPending,
         Self::IssuerKeysUnknown,
+        Self::TaskRestarted,
     ];
 
     /// The stable name in logs, metrics, JSON and messages between nodes.
@@ -85,6 +88,7 @@ impl ConditionKind {
             Self::TimeUncertain => "time_uncertain",
             Self::EncryptionPending => "encryption_pending",
             Self::IssuerKeysUnknown => "issuer_keys_unknown",
+            Self::TaskRestarted => "task_restarted",
         }
     }
 
@@ -137,6 +141,9 @@ impl ConditionKind {
             Self::TimeUncertain => {
                 "correct the clocks and start all nodes; if the jump was right, run `hikyaku cluster accept-time`"
             }
+            Self::TaskRestarted => {
+                "report the log line `panicked` as a bug; if it keeps recurring, restart the process"
+            }
             Self::EncryptionPending => "start the named nodes with this release, or replace them",
             Self::PolicyMistake => {
                 "correct the policy file and send SIGHUP; until then, it may allow more than intended"
@@ -165,6 +172,7 @@ impl ConditionKind {
             | Self::IssuerUnreachable
             | Self::IssuerKeysUnknown
             | Self::TimeUncertain
+            | Self::TaskRestarted
             | Self::EncryptionPending
             | Self::KeyMissing
             | Self::KeyServiceUnreachable => false,

@@ -130,6 +130,8 @@ impl Fetcher {
         let mut serving = self.view.control.watch_serving();
         let mut synced = self.view.catalogue.watch_synced();
         let mut running = FuturesUnordered::new();
+        // After a restart, these have ended.
+        self.tasks().clear();
         loop {
             let is_leader = *serving.borrow_and_update();
             let issuers = match is_leader {

@@ -50,7 +50,9 @@ pub struct Catalogue {
     /// Updates on their way to the store.
     updates: mpsc::Sender<CopyUpdate>,
     /// The receiving end, until [`Catalogue::keep`] takes it.
-    written: Mutex<Option<mpsc::Receiver<CopyUpdate>>>,
+    /// Whether a task has begun to write the store.
+    is_kept: AtomicBool,
+    written: tokio::sync::Mutex<mpsc::Receiver<CopyUpdate>>,
     /// The store lacks an update, so the next one must rewrite it.
     store_lags: AtomicBool,
     /// The format level in force, as far as this node has heard since its start.
@@ -74,7 +76,8 @@ impl Catalogue {
             confirmed_at: watch::Sender::default(),
             store,
             updates,
-            written: Mutex::new(Some(written)),
+            is_kept: AtomicBool::new(false),
+            written: tokio::sync::Mutex::new(written),
             synced: watch::Sender::default(),
             spreads: watch::Sender::default(),
             placed: watch::Sender::default(),
@@ -284,12 +287,11 @@ impl Catalogue {
     /// update that failed or was dropped, the next one rewrites everything: a store with a gap would hide
     /// queues after a restart.
     pub async fn keep(&self) {
-        let taken = self
-            .written
-            .lock()
-            .expect("no panic under this lock")
-            .take();
-        let mut updates = taken.expect("one task writes the store");
+        let mut updates = self.written.lock().await;
+        if self.is_kept.swap(true, Ordering::Relaxed) {
+            // The previous task may have failed between taking an update and writing it.
+            self.store_lags.store(true, Ordering::Relaxed);
+        }
         while let Some(update) = updates.recv().await {
             let update = if self.store_lags.swap(false, Ordering::Relaxed) {
                 // Updates are queued under the write lock, so all that wait now are older than the rewrite.

@@ -322,6 +322,19 @@ impl ControlPlane {
         .await
     }
 
+    /// Executes a command if this node leads the metadata, and returns whether it was applied.
+    pub(crate) async fn execute_as_leader(&self, command: Command) -> bool {
+        let Some(now_ms) = self.now_ms() else {
+            return false;
+        };
+        let envelope = Envelope {
+            request_id: RequestId(self.entropy.draw_u128()),
+            not_after: now_ms + millis(self.budget),
+            command,
+        };
+        self.execute_here(&envelope).await.is_ok()
+    }
+
     /// Runs the reconciler's commands as one entry, if this node leads the metadata.
     pub(crate) async fn execute_unfenced(
         &self,

@@ -14,7 +14,6 @@ use hikyaku_proto::node as wire;
 use hikyaku_queue::QueueId;
 use hikyaku_raft::{DiskSpace, RaftNode, space_to_wire, until_tick};
 use tokio::sync::watch;
-use tokio::task::{AbortHandle, JoinSet};
 use tokio::time::Instant;
 
 use crate::clock::{LogClock, millis};
@@ -194,10 +193,10 @@ impl Dissemination {
 
 /// What this node hears from others.
 impl Dissemination {
-    /// Follows the other nodes until `stop` is true, as long as some group has no replica here that knows its leader.
-    pub async fn run(self: Arc<Self>, mut stop: watch::Receiver<bool>) {
-        let mut followed: BTreeMap<u64, AbortHandle> = BTreeMap::new();
-        let mut tasks = JoinSet::new();
+    /// Follows the other nodes, as long as some group has no replica here that knows its leader.
+    pub async fn run(self: Arc<Self>) {
+        let supervisor = self.view.peers.supervisor();
+        let mut followed = BTreeMap::new();
         loop {
             let wanted = self.nodes_to_follow();
             let is_heard = |node| node == self.view.node || wanted.contains(&node);
@@ -205,26 +204,14 @@ impl Dissemination {
             if self.view.control.leads().is_some() {
                 self.note_crowded(self.view.node, &self.led());
             }
-            followed.retain(|node, task| {
-                let keep = wanted.contains(node);
-                if !keep {
-                    task.abort();
-                }
-                keep
-            });
+            followed.retain(|node, _| wanted.contains(node));
             for node in wanted {
-                let follow = || tasks.spawn(Arc::clone(&self).follow(node));
-                followed.entry(node).or_insert_with(follow);
+                let follow = move |this: Arc<Self>| this.follow(node);
+                followed.entry(node).or_insert_with(|| {
+                    supervisor.spawn_restarting("peer_watch", Arc::clone(&self), follow)
+                });
             }
-            tokio::select! {
-                _ = stop.wait_for(|stop| *stop) => return,
-                () = tokio::time::sleep(until_tick(FOLLOWED_INTERVAL)) => {}
-                Some(ended) = tasks.join_next() => {
-                    if let Err(error) = ended && error.is_panic() {
-                        std::panic::resume_unwind(error.into_panic());
-                    }
-                }
-            }
+            tokio::time::sleep(until_tick(FOLLOWED_INTERVAL)).await;
         }
     }
 

@@ -46,6 +46,7 @@ enum Wait {
 }
 
 /// The progress of one start.
+#[derive(Clone)]
 pub struct CatchUp {
     dissemination: Arc<Dissemination>,
     raft: Arc<RaftNode>,

@@ -53,7 +53,7 @@ impl LocalReplicas {
                 Some(place) => {
                     let pause = FOUNDER_LIMIT * u32::try_from(place).unwrap_or(u32::MAX);
                     let (view, group) = (Arc::clone(&self.view), *group);
-                    let found = async move {
+                    let found = move |(view, voters): (Arc<ClusterView>, _)| async move {
                         tokio::time::sleep(pause).await;
                         if view.has_members(group) == Some(false) {
                             tracing::warn!(%group, "bootstrapping a Raft group because its first node has not done so");
@@ -62,7 +62,12 @@ impl LocalReplicas {
                         }
                     };
                     if let Some(open) = self.open.lock().await.get_mut(&group) {
-                        open.run(found);
+                        let supervisor = self.view.peers.supervisor();
+                        open.tasks.push(supervisor.spawn_restarting(
+                            "group_bootstrap",
+                            (view, voters),
+                            found,
+                        ));
                     }
                 }
             }

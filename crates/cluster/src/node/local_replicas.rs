@@ -10,18 +10,17 @@
 //! another id, most likely on this node again. Where most replicas of a group are damaged, none is dropped.
 
 use std::collections::BTreeMap;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_metadata::{GroupKey, Metadata, NodeRecord, ReplicaDamaged, ReplicaId, Role};
 use hikyaku_queue::{Partition, PartitionId};
-use hikyaku_raft::{Group, GroupSpec, OtherCluster, RaftNode};
-use tokio::sync::{Mutex, mpsc, watch};
-use tokio::task::JoinSet;
+use hikyaku_raft::{Group, GroupSpec, Machine, OtherCluster, RaftNode};
+use hikyaku_tasks::Task;
+use tokio::sync::{Mutex, mpsc};
 
 use crate::controller::reconciler::Reconciler;
-use crate::controller::redrive_runner::RedriveRunner;
+use crate::controller::redrive::supervise_redrives;
 use crate::controller::replica_balancer::ReplicaBalancer;
 use crate::controller::{Controller, NewCluster};
 use crate::formats::raiser::LevelRaiser;
@@ -33,6 +32,7 @@ use crate::metadata::dissemination::Dissemination;
 use crate::node::settings::{NodeSettings, StartError};
 use crate::partition::{BusyQueue, Expirations, LeaderTask, LeaderTaskParts, Wakeups};
 use crate::ports::{ApplyObserver, Entropy};
+use crate::router::leader_table::GroupRoute;
 use crate::state_machines::{
     METADATA_GROUP, MetadataMachine, PartitionMachine, group_number, group_with_number,
 };
@@ -71,37 +71,8 @@ pub struct LocalReplicas {
 /// An open replica and its tasks.
 pub struct OpenReplica {
     replica: u64,
-    stop: watch::Sender<bool>,
-    tasks: JoinSet<()>,
-}
-
-impl OpenReplica {
-    /// Whether the replica is damaged: no task runs for it.
-    fn is_closed(&self) -> bool {
-        self.tasks.is_empty()
-    }
-
-    fn new(replica: u64) -> Self {
-        Self {
-            replica,
-            stop: watch::Sender::new(false),
-            tasks: JoinSet::new(),
-        }
-    }
-
-    /// Runs `work` until the replica is closed.
-    pub fn run(&mut self, work: impl Future<Output = ()> + Send + 'static) {
-        self.tasks.spawn(until(self.stop.subscribe(), work));
-    }
-
-    async fn close(mut self) {
-        self.stop.send_replace(true);
-        while let Some(ended) = self.tasks.join_next().await {
-            if let Err(error) = ended {
-                tracing::error!(%error, "a replica task failed before the replica was closed");
-            }
-        }
-    }
+    /// None if the replica is damaged.
+    pub tasks: Vec<Task>,
 }
 
 impl LocalReplicas {
@@ -135,30 +106,27 @@ impl LocalReplicas {
         Ok(())
     }
 
-    /// Opens and drops replicas as the metadata change, until `stop` is true.
-    pub async fn run(self: Arc<Self>, stop: watch::Receiver<bool>) {
+    /// Opens and drops replicas as the metadata change, until it is dropped.
+    pub async fn run(self: Arc<Self>) {
         let mut placed = self.view.catalogue.watch_placed();
         let mut damages = self.raft.watch_damages();
-        let follow = async {
-            loop {
-                placed.borrow_and_update();
-                damages.borrow_and_update();
-                let done = self.close_damaged().await & self.reconcile().await;
-                let change = async {
-                    // The senders belong to the catalogue and the log, which are kept here.
-                    tokio::select! {
-                        _ = placed.changed() => {}
-                        _ = damages.changed() => {}
-                    }
-                };
-                if done {
-                    change.await
-                } else {
-                    drop(tokio::time::timeout(RETRY_PAUSE, change).await)
+        loop {
+            placed.borrow_and_update();
+            damages.borrow_and_update();
+            let done = self.close_damaged().await & self.reconcile().await;
+            let change = async {
+                // The senders belong to the catalogue and the log, which are kept here.
+                tokio::select! {
+                    _ = placed.changed() => {}
+                    _ = damages.changed() => {}
                 }
+            };
+            if done {
+                change.await
+            } else {
+                drop(tokio::time::timeout(RETRY_PAUSE, change).await)
             }
-        };
-        until(stop, follow).await;
+        }
     }
 
     /// Opens and drops what the metadata demand. `false` when something has to be tried again.
@@ -222,7 +190,7 @@ impl LocalReplicas {
         for (number, cause) in self.raft.damaged() {
             let group = group_with_number(number);
             let open = self.open.lock().await;
-            let known = open.get(&group).map(|it| (it.replica, it.is_closed()));
+            let known = open.get(&group).map(|it| (it.replica, it.tasks.is_empty()));
             drop(open);
             let Some((replica, closed)) = known else {
                 continue;
@@ -230,7 +198,10 @@ impl LocalReplicas {
             if !closed {
                 self.close(group).await;
                 self.raft.close_group(number).await;
-                let kept = OpenReplica::new(replica);
+                let kept = OpenReplica {
+                    replica,
+                    tasks: Vec::new(),
+                };
                 self.open.lock().await.insert(group, kept);
             }
             closed_replicas.push((group, ReplicaId(replica), cause));
@@ -312,7 +283,10 @@ impl LocalReplicas {
         match opened {
             Err(error) if damaged && !self.view.peers.nodes().is_empty() => {
                 tracing::error!(%group, %error, "failed to open a corrupted replica; leaving it closed");
-                let kept = OpenReplica::new(replica);
+                let kept = OpenReplica {
+                    replica,
+                    tasks: Vec::new(),
+                };
                 self.open.lock().await.insert(group, kept);
                 Ok(())
             }
@@ -341,6 +315,9 @@ impl LocalReplicas {
     }
 
     async fn close(&self, group: GroupKey) {
+        // First, because a task that restarts would set the route's replica again.
+        let open = self.open.lock().await.remove(&group);
+        Task::stop_all(open.into_iter().flat_map(|open| open.tasks)).await;
         match group {
             GroupKey::Metadata => self.view.control.route().set_replica(None),
             GroupKey::Partition(partition) => {
@@ -348,10 +325,6 @@ impl LocalReplicas {
                     route.set_replica(None);
                 }
             }
-        }
-        let open = self.open.lock().await.remove(&group);
-        if let Some(open) = open {
-            open.close().await;
         }
     }
 
@@ -363,21 +336,23 @@ impl LocalReplicas {
     }
 
     async fn open(&self, group: GroupKey, replica: u64) -> Result<(), StartError> {
-        let mut open = OpenReplica::new(replica);
-        match group {
-            GroupKey::Metadata => self.open_metadata(&mut open).await?,
-            GroupKey::Partition(partition) => self.open_partition(partition, &mut open).await?,
-        }
-        self.open.lock().await.insert(group, open);
+        let tasks = match group {
+            GroupKey::Metadata => self.open_metadata(replica).await?,
+            GroupKey::Partition(partition) => self.open_partition(partition, replica).await?,
+        };
+        self.open
+            .lock()
+            .await
+            .insert(group, OpenReplica { replica, tasks });
         Ok(())
     }
 
-    async fn open_metadata(&self, open: &mut OpenReplica) -> Result<(), StartError> {
+    async fn open_metadata(&self, replica: u64) -> Result<Vec<Task>, StartError> {
         let control = &self.view.control;
         let route = control.route();
         let spec = GroupSpec {
             group: METADATA_GROUP,
-            replica: open.replica,
+            replica,
             clock: Arc::clone(route.clock()) as _,
         };
         let opened = self
@@ -386,9 +361,6 @@ impl LocalReplicas {
         let group = opened.await?;
         check_cluster(&self.settings, &group)?;
         route.set_replica(Some(group.clone()));
-        open.run(Arc::clone(route).follow(group.clone(), self.dissemination.notifier.clone()));
-        let (catalogue, followed) = (Arc::clone(&self.view.catalogue), group.clone());
-        open.run(async move { catalogue.follow(followed).await });
         let nodes = self.settings.founders.iter();
         let new_cluster = NewCluster {
             cluster_id: self.settings.cluster_id,
@@ -404,43 +376,52 @@ impl LocalReplicas {
             view: Arc::clone(&self.view),
             entropy: Arc::clone(&self.entropy),
         };
-        open.run(reconciler.run());
-        let redrive_runner = RedriveRunner {
-            group: group.clone(),
-            control: Arc::clone(control),
-            router: Arc::clone(&self.view.router),
-            entropy: Arc::clone(&self.entropy),
-        };
-        open.tasks.spawn(redrive_runner.run(open.stop.subscribe()));
-        let controller = Controller::new(
-            group,
-            Arc::clone(control),
-            Arc::clone(&self.view.router),
-            Arc::clone(&self.entropy),
-            new_cluster,
-        );
-        open.tasks.spawn(controller.run(open.stop.subscribe()));
+        let (view, entropy) = (Arc::clone(&self.view), Arc::clone(&self.entropy));
+        let controller = (group.clone(), view, entropy, new_cluster);
+        let catalogue = (Arc::clone(&self.view.catalogue), group.clone());
         let balancer = ReplicaBalancer {
             view: Arc::clone(&self.view),
             dissemination: Arc::clone(&self.dissemination),
             entropy: Arc::clone(&self.entropy),
             limits: self.settings.placement,
         };
-        open.run(balancer.run());
         let raiser = LevelRaiser {
             dissemination: Arc::clone(&self.dissemination),
             auto_finalize: self.settings.auto_finalize,
             bootstraps: self.settings.bootstrapped_at_latest_level,
         };
-        open.run(raiser.run());
-        Ok(())
+        let supervisor = self.view.peers.supervisor();
+        Ok(vec![
+            self.follow_leader(route, group),
+            supervisor.spawn_restarting("catalogue", catalogue, async |(catalogue, group)| {
+                catalogue.follow(group).await
+            }),
+            supervisor.spawn_restarting("reconciler", reconciler, Reconciler::run),
+            supervisor.spawn_restarting("redrives", self.view.clone(), supervise_redrives),
+            supervisor.spawn_restarting(
+                "metadata_leader",
+                controller,
+                |(group, view, entropy, new_cluster)| {
+                    Controller::new(
+                        group,
+                        view.control.clone(),
+                        view.router.clone(),
+                        entropy,
+                        new_cluster,
+                    )
+                    .run()
+                },
+            ),
+            supervisor.spawn_restarting("replica_balancer", balancer, ReplicaBalancer::run),
+            supervisor.spawn_restarting("format_level", raiser, LevelRaiser::run),
+        ])
     }
 
     async fn open_partition(
         &self,
         partition: PartitionId,
-        open: &mut OpenReplica,
-    ) -> Result<(), StartError> {
+        replica: u64,
+    ) -> Result<Vec<Task>, StartError> {
         let route = self
             .view
             .router
@@ -448,7 +429,7 @@ impl LocalReplicas {
             .ok_or(StartError::NoSuchPartition(partition.0))?;
         let spec = GroupSpec {
             group: route.group(),
-            replica: open.replica,
+            replica,
             clock: Arc::clone(route.clock()) as _,
         };
         let observer = self.observer.clone();
@@ -463,25 +444,42 @@ impl LocalReplicas {
             descriptors: Arc::new(BarrierDescriptors(Arc::clone(&self.view.control))),
             catalogue: Arc::clone(&self.view.catalogue),
             limits: self.settings.limits,
-            memory: self.memory.share(),
+            memory: self.memory.clone(),
             refusals: Arc::clone(&self.refusals),
             expirations: Arc::clone(&self.expirations),
             busy: self.busy.clone(),
             wakeups: Arc::clone(&self.wakeups),
         };
-        let (handle, serve) = LeaderTask::start(parts, open.stop.subscribe());
-        open.tasks.spawn(serve);
-        route.set_replica(Some(handle));
-        open.run(Arc::clone(route).follow(group, self.dissemination.notifier.clone()));
-        Ok(())
+        let restart = (parts.clone(), Arc::clone(route));
+        // The first is started here, so that the handle exists when this returns.
+        let first = std::sync::Mutex::new(Some(LeaderTask::new(parts, route)));
+        let run = move |(parts, route): (LeaderTaskParts, Arc<GroupRoute<_>>)| {
+            let first = first.lock().expect("no panic under this lock").take();
+            first
+                .unwrap_or_else(|| LeaderTask::new(parts, &route))
+                .run()
+        };
+        let supervisor = self.view.peers.supervisor();
+        Ok(vec![
+            supervisor.spawn_restarting("partition_leader", restart, run),
+            self.follow_leader(route, group),
+        ])
     }
-}
 
-/// Runs `work` until it ends or `stop` is true.
-pub async fn until(mut stop: watch::Receiver<bool>, work: impl Future<Output = ()>) {
-    tokio::select! {
-        () = work => {}
-        _ = stop.wait_for(|stop| *stop) => {}
+    fn follow_leader<H: Clone + Send + Sync + 'static, M: Machine>(
+        &self,
+        route: &Arc<GroupRoute<H>>,
+        group: Group<M>,
+    ) -> Task {
+        let state = (
+            Arc::clone(route),
+            group,
+            self.dissemination.notifier.clone(),
+        );
+        let supervisor = self.view.peers.supervisor();
+        supervisor.spawn_restarting("leader_route", state, |(route, group, notifier)| {
+            route.follow(group, notifier)
+        })
     }
 }
 

@@ -32,6 +32,7 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 
 /// Searches for members at the configured addresses while no leader of the metadata is heard.
+#[derive(Clone)]
 pub struct AddressSearch {
     /// This node.
     pub node: u64,

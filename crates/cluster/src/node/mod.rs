@@ -14,6 +14,7 @@ pub mod log_time_notes;
 mod member_addresses;
 mod memory_monitor;
 mod peer_requests;
+mod restart_monitor;
 mod settings;
 mod settings_sync;
 mod snapshot_monitor;
@@ -29,8 +30,8 @@ use std::sync::{Arc, Mutex};
 
 use hikyaku_metadata::{JoinNode, JoinNodeError};
 use hikyaku_raft::{DiskSpace, RaftNode};
+use hikyaku_tasks::Task;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 
 use crate::extension::CollectorSlot;
 use crate::health::Conditions;
@@ -79,7 +80,9 @@ pub struct Node {
     time_keeper: Option<Arc<TimeKeeper>>,
     pub(crate) collector: Arc<CollectorSlot>,
     stop: watch::Sender<bool>,
-    tasks: Mutex<JoinSet<()>>,
+    /// Returns undelivered messages to their queues, and finishes that after `stop`.
+    returns: tokio::sync::Mutex<Task>,
+    tasks: Mutex<Vec<Task>>,
 }
 
 impl Node {

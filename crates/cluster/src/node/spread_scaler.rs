@@ -7,7 +7,7 @@
 use std::sync::Arc;
 
 use hikyaku_metadata::{Command, QueueRecord, SPREAD_MAX, WidenSpread};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Mutex, mpsc};
 
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
@@ -18,7 +18,10 @@ use crate::router::Router;
 pub const BUSY_QUEUES_WAITING: usize = 64;
 
 /// Runs on every node that hosts partitions.
+#[derive(Clone)]
 pub struct SpreadScaler {
+    /// The queues that are too busy for their partitions.
+    pub reports: Arc<Mutex<mpsc::Receiver<BusyQueue>>>,
     /// Executes the command that widens the spread.
     pub control: Arc<ControlPlane>,
     /// The queues.
@@ -28,16 +31,11 @@ pub struct SpreadScaler {
 }
 
 impl SpreadScaler {
-    /// Handles reports until `stop` is true.
-    pub async fn run(self, mut busy: mpsc::Receiver<BusyQueue>, mut stop: watch::Receiver<bool>) {
-        let follow = async {
-            while let Some(busy) = busy.recv().await {
-                self.consider(busy).await;
-            }
-        };
-        tokio::select! {
-            _ = stop.wait_for(|stop| *stop) => {}
-            () = follow => {}
+    /// Handles reports until it is dropped.
+    pub async fn run(self) {
+        let mut reports = self.reports.lock().await;
+        while let Some(busy) = reports.recv().await {
+            self.consider(busy).await;
         }
     }
 

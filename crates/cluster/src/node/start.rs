@@ -5,8 +5,8 @@ use std::sync::{Arc, Mutex, Weak};
 use futures_util::future::BoxFuture;
 use hikyaku_queue::PartitionId;
 use hikyaku_raft::{Peers, RaftNode};
+use hikyaku_tasks::Task;
 use tokio::sync::{mpsc, watch};
-use tokio::task::JoinSet;
 
 use super::Node;
 use super::announcement::announce;
@@ -15,11 +15,12 @@ use super::clock_monitor::monitor_clocks;
 use super::connectivity::maintain_connectivity;
 use super::full_disk::transfer_while_full;
 use super::join_monitor::monitor_joins;
-use super::local_replicas::{LocalReplicas, until};
+use super::local_replicas::LocalReplicas;
 use super::log_time_notes::TimeKeeper;
 use super::member_addresses::{AddressSearch, process_elsewhere};
 use super::memory_monitor::monitor_memory;
 use super::peer_requests::PeerRequestHandler;
+use super::restart_monitor::monitor_restarts;
 use super::settings::{NodeParts, NodeSettings, StartError};
 use super::settings_sync::SettingsSync;
 use super::snapshot_monitor::monitor_snapshots;
@@ -65,7 +66,8 @@ impl Node {
     ) -> Result<Arc<Self>, StartError> {
         parts.peers.identity().belongs_to(settings.cluster_id)?;
         let stop = watch::Sender::new(false);
-        let mut tasks = JoinSet::new();
+        let supervisor = parts.peers.supervisor();
+        let mut tasks = Vec::new();
         let catalogue = Arc::new(Catalogue::open(Arc::clone(&parts.catalogue)));
         check_only_process(&settings, &parts.peers, &catalogue).await?;
         remember_addresses(settings.node, &parts.peers, &catalogue);
@@ -133,9 +135,20 @@ impl Node {
         });
         if let Some(keeper) = &time_keeper {
             keeper.restore();
-            tasks.spawn(until(stop.subscribe(), Arc::clone(keeper).run()));
+            tasks.push(supervisor.spawn_restarting(
+                "time_notes",
+                Arc::clone(keeper),
+                TimeKeeper::run,
+            ));
         }
+        let unread = Arc::new(tokio::sync::Mutex::new(unread));
+        let returns = supervisor.spawn_restarting(
+            "undelivered_messages",
+            (router, unread, stop.subscribe()),
+            |(router, unread, stop)| return_unread(router, unread, stop),
+        );
         let mut node = Self {
+            returns: tokio::sync::Mutex::new(returns),
             collector: Arc::default(),
             memory: MemoryBudget::new(settings.memory_bytes),
             settings_sync: Arc::new(SettingsSync::new(settings.cooldown_ms)),
@@ -164,8 +177,7 @@ impl Node {
             let replicas = node.start_replicas(raft, parts.observer, &mut tasks);
             node.local_replicas = Some(replicas.await?);
         }
-        tasks.spawn(return_unread(router, unread, node.stop.subscribe()));
-        node.spawn_common_tasks(&mut tasks);
+        tasks.extend(node.spawn_common_tasks());
         node.tasks = Mutex::new(tasks);
         Ok(Arc::new(node))
     }
@@ -174,12 +186,19 @@ impl Node {
     pub fn start_issuer_fetcher(&self, client: Arc<dyn IssuerClient>) {
         let fetcher = Arc::clone(&self.issuers.fetcher);
         if fetcher.set_client(client) {
-            let mut tasks = self.tasks.lock().expect("no panic under this lock");
-            tasks.spawn(until(self.stop.subscribe(), fetcher.run()));
-            let unknown_keys = Arc::clone(&self.issuers.unknown_keys);
-            tasks.spawn(until(self.stop.subscribe(), async move {
-                unknown_keys.expire().await
-            }));
+            let (supervisor, unknown_keys) =
+                (self.supervisor(), Arc::clone(&self.issuers.unknown_keys));
+            self.tasks
+                .lock()
+                .expect("no panic under this lock")
+                .extend([
+                    supervisor.spawn_restarting("issuer_keys", fetcher, Fetcher::run),
+                    supervisor.spawn_restarting(
+                        "unknown_issuer_keys",
+                        unknown_keys,
+                        async |keys| keys.expire().await,
+                    ),
+                ]);
         }
     }
 
@@ -188,9 +207,9 @@ impl Node {
         &self,
         raft: &Arc<RaftNode>,
         observer: Option<Arc<dyn ApplyObserver>>,
-        tasks: &mut JoinSet<()>,
+        tasks: &mut Vec<Task>,
     ) -> Result<Arc<LocalReplicas>, StartError> {
-        let (view, dissemination, stop) = (&self.view, &self.dissemination, &self.stop);
+        let (view, dissemination) = (&self.view, &self.dissemination);
         let (busy, busy_queues) = mpsc::channel(BUSY_QUEUES_WAITING);
         let replicas = Arc::new(LocalReplicas {
             settings: self.settings.clone(),
@@ -215,76 +234,103 @@ impl Node {
         }));
         let catch_up = CatchUp::new(Arc::clone(dissemination), Arc::clone(raft));
         replicas.start().await?;
+        let supervisor = self.supervisor();
         if !view.peers.nodes().is_empty() {
             self.catching_up.send_replace(Some(JOINING.to_owned()));
-            tasks.spawn(until(
-                stop.subscribe(),
-                catch_up.run(self.catching_up.clone()),
+            let reason = self.catching_up.clone();
+            tasks.push(
+                supervisor.spawn_restarting("catch_up", catch_up, move |catch_up| {
+                    catch_up.run(reason.clone())
+                }),
+            );
+        }
+        raft.start_maintenance();
+        let (both, memory) = ((Arc::clone(view), Arc::clone(raft)), self.memory.clone());
+        let joins = (Arc::clone(dissemination), Arc::clone(raft));
+        tasks.extend([
+            // Interrupted while it opens or closes a replica, it would leave that half open.
+            supervisor.spawn_critical("replica_placement", Arc::clone(&replicas).run()),
+            supervisor.spawn_restarting("zone_monitor", view.catalogue.clone(), monitor_zones),
+            supervisor.spawn_restarting("clock_monitor", view.clone(), monitor_clocks),
+            supervisor.spawn_restarting("join_monitor", joins, |(peers, raft)| {
+                monitor_joins(peers, raft)
+            }),
+            supervisor.spawn_restarting("snapshot_monitor", both.clone(), |(view, raft)| {
+                monitor_snapshots(view, raft)
+            }),
+            supervisor.spawn_restarting("volume_monitor", both.clone(), |(view, raft)| {
+                monitor_volume(view, raft)
+            }),
+            supervisor.spawn_restarting("full_disk", both.clone(), |(view, raft)| {
+                transfer_while_full(view, raft.watch_space())
+            }),
+            supervisor.spawn_restarting("memory_monitor", both, move |(view, raft)| {
+                monitor_memory(view, raft, memory.clone())
+            }),
+        ]);
+        if let Some(place) = self.settings.announces.clone() {
+            let state = (Arc::clone(view), place, self.refusal.clone());
+            tasks.push(supervisor.spawn_restarting(
+                "announcement",
+                state,
+                |(view, place, refusal)| {
+                    announce(view.control.clone(), view.catalogue.clone(), place, refusal)
+                },
             ));
         }
-        let monitor = monitor_zones(Arc::clone(&view.catalogue));
-        tasks.spawn(until(stop.subscribe(), monitor));
-        tasks.spawn(until(stop.subscribe(), monitor_clocks(Arc::clone(view))));
-        raft.start_maintenance();
-        tasks.spawn(Arc::clone(&replicas).run(stop.subscribe()));
-        let snapshots = monitor_snapshots(Arc::clone(view), Arc::clone(raft));
-        tasks.spawn(until(stop.subscribe(), snapshots));
-        let transfer = transfer_while_full(Arc::clone(view), raft.watch_space());
-        tasks.spawn(until(stop.subscribe(), transfer));
-        let monitor = monitor_joins(Arc::clone(dissemination), Arc::clone(raft));
-        tasks.spawn(until(stop.subscribe(), monitor));
-        let monitor = monitor_volume(Arc::clone(view), Arc::clone(raft));
-        tasks.spawn(until(stop.subscribe(), monitor));
-        if let Some(place) = self.settings.announces.clone() {
-            let catalogue = Arc::clone(&view.catalogue);
-            let announce = announce(
-                Arc::clone(&view.control),
-                catalogue,
-                place,
-                self.refusal.clone(),
-            );
-            tasks.spawn(until(stop.subscribe(), announce));
-        }
-        let monitor = monitor_memory(Arc::clone(view), Arc::clone(raft), self.memory.clone());
-        tasks.spawn(until(stop.subscribe(), monitor));
         if self.settings.grow_spreads {
             let scaler = SpreadScaler {
+                reports: Arc::new(tokio::sync::Mutex::new(busy_queues)),
                 control: Arc::clone(&view.control),
                 catalogue: Arc::clone(&view.catalogue),
                 router: Arc::clone(&view.router),
             };
-            tasks.spawn(scaler.run(busy_queues, stop.subscribe()));
+            tasks.push(supervisor.spawn_restarting("spread_scaler", scaler, SpreadScaler::run));
         }
         Ok(replicas)
     }
 
     /// Spawns the tasks that both storage nodes and routers run.
-    fn spawn_common_tasks(&self, tasks: &mut JoinSet<()>) {
-        let (view, dissemination, stop) = (&self.view, &self.dissemination, &self.stop);
-        tasks.spawn(until(stop.subscribe(), check_catalogue(Arc::clone(view))));
-        let keeping = Arc::clone(&view.catalogue);
-        let stopped = stop.subscribe();
-        tasks.spawn(until(stopped, async move { keeping.keep().await }));
-        tasks.spawn(Arc::clone(dissemination).run(stop.subscribe()));
-        let key_use = Arc::clone(&self.key_use).run(Arc::clone(&view.control));
-        tasks.spawn(until(stop.subscribe(), key_use));
-        tasks.spawn(until(stop.subscribe(), Arc::clone(&self.demand).run()));
-        let activity = Arc::clone(&self.demand).poll_activity();
-        tasks.spawn(until(stop.subscribe(), activity));
-        let monitor = monitor_keys(Arc::clone(&view.keys), Arc::clone(&view.conditions));
-        tasks.spawn(until(stop.subscribe(), monitor));
-        let connectivity = maintain_connectivity(Arc::clone(view));
-        tasks.spawn(until(stop.subscribe(), connectivity));
+    fn spawn_common_tasks(&self) -> Vec<Task> {
+        let (supervisor, view) = (self.supervisor(), &self.view);
         let search = AddressSearch {
             node: self.settings.node,
             peers: view.peers.clone(),
             control: Arc::clone(&view.control),
             contacts: self.settings.contacts.clone(),
         };
-        tasks.spawn(until(stop.subscribe(), search.run()));
-        let (syncing, asked) = (Arc::clone(&self.settings_sync), Arc::clone(&view.control));
-        let stopped = stop.subscribe();
-        tasks.spawn(until(stopped, async move { syncing.run(asked).await }));
+        let key_use = (Arc::clone(&self.key_use), Arc::clone(&view.control));
+        let settings = (Arc::clone(&self.settings_sync), Arc::clone(&view.control));
+        let restarts = monitor_restarts(Arc::clone(view), Arc::clone(&self.clock));
+        vec![
+            supervisor.spawn_critical("restart_monitor", restarts),
+            supervisor.spawn_restarting("catalogue_check", view.clone(), check_catalogue),
+            supervisor.spawn_restarting(
+                "catalogue_cache",
+                view.catalogue.clone(),
+                async |catalogue| catalogue.keep().await,
+            ),
+            supervisor.spawn_restarting(
+                "dissemination",
+                self.dissemination.clone(),
+                Dissemination::run,
+            ),
+            supervisor.spawn_restarting("key_use", key_use, |(uses, control)| uses.run(control)),
+            supervisor.spawn_restarting("tenant_demand", self.demand.clone(), DemandReports::run),
+            supervisor.spawn_restarting(
+                "tenant_activity",
+                self.demand.clone(),
+                DemandReports::poll_activity,
+            ),
+            supervisor.spawn_restarting("key_monitor", view.clone(), |view| {
+                monitor_keys(view.keys.clone(), view.conditions.clone())
+            }),
+            supervisor.spawn_restarting("connectivity", view.clone(), maintain_connectivity),
+            supervisor.spawn_restarting("address_search", search, AddressSearch::run),
+            supervisor.spawn_restarting("settings_sync", settings, async |(settings, control)| {
+                settings.run(control).await
+            }),
+        ]
     }
 }
 

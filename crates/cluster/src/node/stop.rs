@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use hikyaku_tasks::Task;
+
 use super::Node;
 use super::leadership_transfer::TransferReport;
 
@@ -22,12 +24,9 @@ impl Node {
             keeper.note().await;
         }
         self.stop.send_replace(true);
-        let mut tasks = std::mem::take(&mut *self.tasks.lock().expect("no panic under this lock"));
-        while let Some(ended) = tasks.join_next().await {
-            if let Err(error) = ended {
-                tracing::error!(%error, "a background task failed before shutdown");
-            }
-        }
+        self.returns.lock().await.join().await;
+        let tasks = std::mem::take(&mut *self.tasks.lock().expect("no panic under this lock"));
+        Task::stop_all(tasks).await;
         if let Some(local_replicas) = &self.local_replicas {
             local_replicas.close_all().await;
         }

@@ -19,7 +19,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use hikyaku_queue::{Command, Descriptor, Operation, Outcome, PartitionId, QueueId, RequestId};
-use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode, until_tick, when_woken};
+use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode, until_tick};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -39,10 +39,11 @@ use super::unconfirmed_deliveries::ReturnPath;
 use super::waiting_calls::WaitingCalls;
 use super::wakeups::Wakeups;
 use crate::clock::{HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LogClock};
-use crate::limits::memory_budget::MemoryShare;
+use crate::limits::memory_budget::{MemoryBudget, MemoryShare};
 use crate::limits::refusals::Refusals;
 use crate::metadata::catalogue::Catalogue;
 use crate::ports::Entropy;
+use crate::router::leader_table::GroupRoute;
 use crate::state_machines::PartitionMachine;
 
 /// Calls taken from the channel at once.
@@ -97,7 +98,7 @@ pub struct MetadataUnreachable;
 type Proposal = BoxFuture<'static, (Result<Applied<Vec<Outcome>>, ProposeError>, Vec<Call>)>;
 type Fetch = BoxFuture<'static, (QueueId, Result<Option<Descriptor>, MetadataUnreachable>)>;
 
-/// The state of the task. [`LeaderTask::start`] makes it.
+/// The state of the task. [`LeaderTask::new`] makes it.
 pub struct LeaderTask {
     partition: PartitionId,
     group: Group<PartitionMachine>,
@@ -149,6 +150,7 @@ pub struct LeaderTask {
 }
 
 /// What the task needs of its node.
+#[derive(Clone)]
 pub struct LeaderTaskParts {
     /// The partition's number.
     pub partition: PartitionId,
@@ -167,7 +169,7 @@ pub struct LeaderTaskParts {
     /// The limits.
     pub limits: PartitionLimits,
     /// What the machine may take of the node's memory.
-    pub memory: MemoryShare,
+    pub memory: MemoryBudget,
     /// Where refused sends are counted.
     pub refusals: Arc<Refusals>,
     /// Where expired messages are counted.
@@ -179,11 +181,8 @@ pub struct LeaderTaskParts {
 }
 
 impl LeaderTask {
-    /// The partition's handle, and the task that serves it until `stop` is true.
-    pub fn start(
-        parts: LeaderTaskParts,
-        stop: watch::Receiver<bool>,
-    ) -> (PartitionHandle, impl Future<Output = ()> + Send + 'static) {
+    /// Prepares the task, and gives the partition's route a handle to it.
+    pub fn new(parts: LeaderTaskParts, route: &GroupRoute<PartitionHandle>) -> Self {
         let (sender, calls) = mpsc::channel(parts.limits.calls);
         let return_path = Arc::new(ToLeader {
             calls: sender.downgrade(),
@@ -203,7 +202,8 @@ impl LeaderTask {
             holders: Arc::clone(&holders),
             crowded: Arc::clone(&crowded),
         };
-        let task = Self {
+        route.set_replica(Some(handle));
+        Self {
             partition: parts.partition,
             leadership: parts.group.watch_leadership(),
             group: parts.group,
@@ -213,7 +213,7 @@ impl LeaderTask {
             descriptors: parts.descriptors,
             catalogue: parts.catalogue,
             limits: parts.limits,
-            memory: parts.memory,
+            memory: parts.memory.share(),
             refusals: parts.refusals,
             expirations: parts.expirations,
             return_path,
@@ -243,15 +243,14 @@ impl LeaderTask {
             memory_report_at: None,
             space_entry_at: Instant::now(),
             advancing: BTreeSet::new(),
-        };
-        (handle, task.run(stop))
+        }
     }
 
-    async fn run(mut self, mut stop: watch::Receiver<bool>) {
+    /// Serves the partition until it is dropped or the replica is closed.
+    pub async fn run(mut self) {
         let mut arrived = Vec::with_capacity(CALLS_AT_ONCE);
         self.report_memory();
         self.observe_leadership();
-        let mut stopped = when_woken(stop.wait_for(|stop| *stop).map(drop));
         let mut timer = pin!(tokio::time::sleep_until(self.housekeeping_at));
         loop {
             let wake_at = self.wake_at();
@@ -261,7 +260,6 @@ impl LeaderTask {
             // Every branch only takes something out of a queue that this task owns, so a branch that is
             // dropped loses nothing.
             tokio::select! {
-                () = &mut stopped => break,
                 count = self.calls.recv_many(&mut arrived, CALLS_AT_ONCE), if self.free_places() > 0 => {
                     if count == 0 {
                         break;
@@ -290,7 +288,6 @@ impl LeaderTask {
                 self.refuse_waiting(leader_node);
             }
         }
-        self.refuse_waiting(None);
     }
 
     fn observe_leadership(&mut self) {
@@ -529,5 +526,16 @@ impl LeaderTask {
 
     fn now_ms(&self) -> u64 {
         self.clock.now_ms().unwrap_or(0)
+    }
+}
+
+impl Drop for LeaderTask {
+    fn drop(&mut self) {
+        // A successor takes over as after an election.
+        self.clock.follow();
+        // After a panic, its state may be inconsistent. Callers then learn that the outcome is unknown.
+        if !std::thread::panicking() {
+            self.refuse_waiting(None);
+        }
     }
 }

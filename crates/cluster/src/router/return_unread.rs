@@ -10,7 +10,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_queue::Operation;
-use tokio::sync::{mpsc, watch};
+use tokio::sync::{Mutex, mpsc, watch};
 
 use super::unread_receives::UnreadReceive;
 use super::{Request, Router};
@@ -25,9 +25,10 @@ const LAST_RETURNS_LIMIT: Duration = Duration::from_secs(2);
 /// Returns the messages of unread receives until `stop` is true, and then those that are left.
 pub async fn return_unread(
     router: Arc<Router>,
-    mut unread: mpsc::Receiver<UnreadReceive>,
+    unread: Arc<Mutex<mpsc::Receiver<UnreadReceive>>>,
     mut stop: watch::Receiver<bool>,
 ) {
+    let mut unread = unread.lock().await;
     let mut under_way = FuturesUnordered::new();
     loop {
         // Losing a branch loses nothing: both streams keep what was not taken.

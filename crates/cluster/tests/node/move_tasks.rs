@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use hikyaku_cluster::{Node, ReceiveRequest};
 use hikyaku_metadata::{
     Attributes, CancelMoveTask, MoveStatus, MoveTask, QueueRecord, RedriveTarget, StartMoveTask,
@@ -114,6 +115,34 @@ async fn a_destination_in_another_partition_becomes_a_guest() {
     assert_eq!(drain(&node, &elsewhere).await, all());
     assert!(drain(&node, &dead).await.is_empty());
     node.stop().await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_move_waits_for_its_tenants_turn_and_outlives_a_panic() {
+    let node = start(&Arc::new(SimDisk::new(1))).await;
+    let (dead, orders) = with_letters(&node).await;
+    let others: Vec<_> = (1..=64).filter_map(TenantId::from_number).collect();
+    node.background().inform(others.clone());
+    let take_turn = |tenant: &TenantId| node.background().turn(*tenant, 1, 1).now_or_never();
+    let turns: Vec<_> = others
+        .iter()
+        .cycle()
+        .take(1_000)
+        .filter_map(take_turn)
+        .collect();
+    node.supervisor().inject_panic("redrive");
+
+    begin(&node, &dead, &orders, None).await;
+    for _ in 0..30 {
+        node.background().inform(others.clone());
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    assert_eq!(node.counts(&orders).await.expect("counted").visible, 0);
+    assert_eq!(node.supervisor().watch_restarts().borrow()["redrive"], 1);
+
+    drop(turns);
+    assert_eq!(ended(&node).await.status, MoveStatus::Completed);
+    assert_eq!(drain(&node, &orders).await, all());
 }
 
 /// Partitions learn of the sources in groups, not of one after the other with a pause for each.

@@ -26,7 +26,8 @@ const BUSES_AT_ONCE: usize = 32;
 const BUS_LIMIT: Duration = Duration::from_secs(3);
 
 /// Reconciles the buses that this node leads after each election and each change of the catalogue.
-pub(super) async fn maintain(delivery: &Delivery) {
+pub(crate) async fn maintain(delivery: Arc<Delivery>) {
+    let delivery = &*delivery;
     let mut synced = delivery.node.catalogue().watch_synced();
     // The Raft term and the descriptor version at which each bus was reconciled.
     let mut reconciled = BTreeMap::<QueueId, (u64, u64)>::new();

@@ -1,6 +1,6 @@
 //! The relay: the leader of a partition sends the items of its outboxes to their queues.
 //!
-//! Each outbox is a *lane* with one batch in progress, so its items arrive in order and a stalled lane delays no other.
+//! Each outbox is a *lane* with one batch in progress, so its items arrive in order. A lane that stalls or panics delays no other.
 //! What a destination has taken is a fact that no failover changes. It is kept in memory, and committed as one trim for
 //! many batches at once. A new leader starts at the front, and the destination skips what it has.
 //!
@@ -34,6 +34,8 @@ const TRIMMED_MAX: usize = 1_000;
 /// Relays the outboxes of a partition whenever this node leads it. It has no timer while they are empty.
 pub async fn relay(delivery: Arc<Delivery>, source: PartitionId) {
     let node = &*delivery.node;
+    // What a failed predecessor had noted may be from an earlier term.
+    delivery.relays.of(source).taken().clear();
     loop {
         node.wakeups().outboxes(source).notified().await;
         let Some(handle) = node.router().partition(source) else {
@@ -65,7 +67,10 @@ async fn drain(lane: Lane<'_>) {
     loop {
         for destination in ready.drain(..).filter(|it| busy.insert(*it)) {
             running.push(async move {
-                lane.run(destination).await;
+                let supervisor = lane.node.supervisor();
+                supervisor
+                    .restarting("outbox", &mut || Box::pin(lane.run(destination)))
+                    .await;
                 destination
             });
         }

@@ -78,7 +78,6 @@ impl Drop for RequestPermit {
 
 impl Pusher {
     pub(super) fn new(
-        node: Arc<Node>,
         delivery: Arc<Delivery>,
         subscription: &SubscriptionRecord,
         buffer: Arc<QueueRecord>,
@@ -86,7 +85,7 @@ impl Pusher {
         let key = subscription.key;
         let endpoint = Endpoint::parse(subscription.endpoint.as_str());
         Arc::new(Self {
-            node,
+            node: Arc::clone(&delivery.node),
             delivery,
             key,
             buffer,

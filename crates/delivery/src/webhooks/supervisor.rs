@@ -4,10 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::Node;
-use hikyaku_queue::SubscriptionId;
-use tokio::task::{AbortHandle, JoinSet};
-
 use super::pusher::Pusher;
 use crate::Delivery;
 
@@ -15,24 +11,18 @@ use crate::Delivery;
 const LEADERSHIP_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until it is dropped, which stops the pushers. What they had received becomes visible again.
-pub(crate) async fn supervise(node: Arc<Node>, delivery: Arc<Delivery>) {
+pub(crate) async fn supervise(delivery: Arc<Delivery>) {
+    let node = &delivery.node;
     let (catalogue, router) = (node.catalogue(), node.router());
     let mut synced = catalogue.watch_synced();
-    let (mut tasks, mut running) = (
-        JoinSet::new(),
-        BTreeMap::<SubscriptionId, AbortHandle>::new(),
-    );
+    let mut running = BTreeMap::new();
     let (mut seen, mut subscriptions, mut led) = (0, Vec::new(), Vec::new());
     loop {
         synced.borrow_and_update();
         let changed = catalogue.changed_url_subscriptions(&mut seen);
         let partitions = node.partitions().into_iter().map(|it| it.partition());
         let led_now: Vec<_> = partitions.filter(|it| router.leads(*it)).collect();
-        let mut has_ended = false;
-        while tasks.try_join_next().is_some() {
-            has_ended = true;
-        }
-        if changed.is_some() || led_now != led || has_ended {
+        if changed.is_some() || led_now != led {
             (subscriptions, led) = (changed.unwrap_or(subscriptions), led_now);
             let mut before = std::mem::take(&mut running);
             for subscription in &subscriptions {
@@ -42,18 +32,18 @@ pub(crate) async fn supervise(node: Arc<Node>, delivery: Arc<Delivery>) {
                     continue;
                 };
                 let id = subscription.key.id;
-                let pusher = || {
-                    Pusher::new(
-                        Arc::clone(&node),
-                        Arc::clone(&delivery),
-                        subscription,
-                        buffer,
+                let task = before.remove(&id).unwrap_or_else(|| {
+                    let state = (Arc::clone(&delivery), Arc::clone(subscription), buffer);
+                    node.supervisor().spawn_restarting(
+                        "webhook",
+                        state,
+                        |(delivery, subscription, buffer)| {
+                            Pusher::new(delivery, &subscription, buffer).run()
+                        },
                     )
-                };
-                let task = before.remove(&id).filter(|it| !it.is_finished());
-                running.insert(id, task.unwrap_or_else(|| tasks.spawn(pusher().run())));
+                });
+                running.insert(id, task);
             }
-            before.values().for_each(AbortHandle::abort);
         }
         tokio::select! {
             // The sender belongs to the catalogue, so it is never gone.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hikyaku_cluster::when_woken;
+use hikyaku_tasks::when_woken;
 use http::request::Parts;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
@@ -62,6 +62,7 @@ impl Gateway {
 
     /// Serves connections until `stop` becomes true; returns when requests under way are answered,
     /// or have outlasted the drain timeout.
+    #[allow(clippy::disallowed_methods, reason = "a panic closes one connection")]
     pub async fn serve(
         self: Arc<Self>,
         mut listener: impl Listener,

@@ -7,7 +7,7 @@ use std::future::Future;
 use std::pin::pin;
 
 use bytes::{Bytes, BytesMut};
-use hikyaku_cluster::when_woken;
+use hikyaku_tasks::when_woken;
 use http::header::{CONNECTION, HeaderValue};
 use http::request::Parts;
 use http_body_util::{BodyExt, Full};

@@ -132,6 +132,19 @@ impl<'a> Source<'a> {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_tick_fires_once_despite_a_panic() {
+    let fixture = Fixture::start().await;
+    let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
+    let tick_ms = group.in_seconds(3);
+    group.put("one", &group.every_minute(tick_ms)).await;
+    fixture
+        .0
+        .despite_panic("tick", group.sleep_until(tick_ms + 2_000))
+        .await;
+    assert_eq!(group.drain().await, [utc_text(tick_ms)]);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn ticks_are_never_early_and_the_last_one_completes_the_schedule() {
     let fixture = Fixture::start().await;
     let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;

@@ -20,7 +20,7 @@ use rustls::ServerConfig;
 use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
 use tokio::sync::{mpsc, watch};
-use tokio::task::{JoinHandle, JoinSet};
+use tokio::task::JoinHandle;
 
 const PIPE_BYTES: usize = 64 << 10;
 
@@ -56,7 +56,7 @@ pub struct TestServer {
     pub node: Arc<Node>,
     pub records: Arc<Records>,
     pub delivery: Arc<Delivery>,
-    _delivering: JoinSet<()>,
+    _delivering: Vec<hikyaku_tasks::Task>,
     pub gateway: Arc<Gateway>,
     pub stop: watch::Sender<bool>,
     pub serving: JoinHandle<()>,
@@ -122,6 +122,14 @@ impl TestServer {
             stop,
             connect,
         }
+    }
+
+    /// Runs a part of a test in which the next task of this name panics, and checks that it is restarted.
+    pub async fn despite_panic<T>(&self, task: &'static str, part: impl Future<Output = T>) -> T {
+        self.node.supervisor().inject_panic(task);
+        let result = part.await;
+        assert_eq!(self.node.supervisor().watch_restarts().borrow()[task], 1);
+        result
     }
 
     /// A raw connection to the gateway.

@@ -157,6 +157,19 @@ async fn a_copy_has_a_new_id_and_time_and_does_not_enter_the_history() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_replay_outlives_a_panic() {
+    let queues = Queues::start("jobs", json!({})).await;
+    queues.send("a").await;
+    queues.pause().await;
+    let replay = async {
+        queues.on("jobs", "StartReplay", json!({})).await;
+        queues.ended("jobs").await
+    };
+    let replay = queues.0.0.despite_panic("replay", replay).await;
+    assert_eq!(progress(&replay), json!(["Completed", 1, 0]));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn only_the_period_is_copied_from_every_partition_and_nothing_is_deleted() {
     let queues = Queues::start("jobs", json!({ "Hikyaku.Spread": "2" })).await;
     let mut times = Vec::new();

@@ -11,10 +11,10 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hikyaku_storage::{BodyName, ClaimError, GroupId, Log, Work};
+use hikyaku_tasks::Task;
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Config, ServerState};
 use tokio::sync::watch;
-use tokio::task::JoinHandle;
 
 use crate::blocking::{all_durable, on_disk};
 use crate::config::{RaftConfig, RaftConfigError, STALL_TIMEOUT};
@@ -112,7 +112,7 @@ pub struct Hosting {
     log: Log,
     directory: Directory,
     /// By group, with the task that watches over each; none while it is being opened.
-    open: Mutex<BTreeMap<u64, Option<JoinHandle<()>>>>,
+    open: Mutex<BTreeMap<u64, Option<Task>>>,
 }
 
 impl Hosting {
@@ -159,8 +159,7 @@ impl Hosting {
         let raft = self.opener.open(&parts).await.map_err(failed)?;
         let core = Arc::new(self.opener.core(&parts, raft));
         self.directory.insert(Arc::clone(&core));
-        let watch = watched(self.opener.clone(), parts, Arc::clone(&core));
-        place.keep(tokio::spawn(watch));
+        place.keep(watched(self.opener.clone(), parts, Arc::clone(&core)));
         Ok((core, hosted))
     }
 
@@ -172,8 +171,7 @@ impl Hosting {
         };
         let core = self.directory.remove(group);
         // An end of its own accord and one that was asked for are the same here.
-        watch.abort();
-        watch.await.ok();
+        Task::stop_all([watch]).await;
         if let Some(core) = core {
             self.end(&core).await;
         }
@@ -223,7 +221,7 @@ impl Hosting {
     /// Ends the watch over all groups: none is opened again.
     pub fn abandon(&self) {
         for watch in lock(&self.open).values().flatten() {
-            watch.abort();
+            watch.cancel();
         }
     }
 }
@@ -234,14 +232,14 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 
 /// The place of a group that is being opened; given back if that fails.
 struct Place<'a> {
-    open: &'a Mutex<BTreeMap<u64, Option<JoinHandle<()>>>>,
+    open: &'a Mutex<BTreeMap<u64, Option<Task>>>,
     group: u64,
-    watch: Option<JoinHandle<()>>,
+    watch: Option<Task>,
 }
 
 impl<'a> Place<'a> {
     fn take(
-        open: &'a Mutex<BTreeMap<u64, Option<JoinHandle<()>>>>,
+        open: &'a Mutex<BTreeMap<u64, Option<Task>>>,
         group: u64,
     ) -> Result<Self, OpenGroupError> {
         let mut groups = lock(open);
@@ -256,7 +254,7 @@ impl<'a> Place<'a> {
         })
     }
 
-    fn keep(mut self, watch: JoinHandle<()>) {
+    fn keep(mut self, watch: Task) {
         self.watch = Some(watch);
     }
 }
@@ -319,7 +317,7 @@ impl Opener {
         }
     }
 
-    /// Boxed, as [`watched`] is: what only this crate polls is compiled with it, all of the consensus
+    /// Boxed: what only this crate polls is compiled with it, all of the consensus
     /// library with it, instead of once more with each program.
     fn open<'a>(&'a self, parts: &'a Parts) -> BoxFuture<'a, io::Result<Raft>> {
         Box::pin(self.open_core(parts))
@@ -397,13 +395,17 @@ impl Opener {
     }
 }
 
-fn watched(opener: Opener, parts: Parts, core: Arc<GroupCore>) -> BoxFuture<'static, ()> {
-    Box::pin(supervise(opener, parts, core))
+fn watched(opener: Opener, parts: Parts, core: Arc<GroupCore>) -> Task {
+    let supervisor = opener.sessions.peers().supervisor().clone();
+    let state = (opener, Arc::new(parts), core);
+    supervisor.spawn_restarting("raft_group", state, |(opener, parts, core)| {
+        supervise(opener, parts, core)
+    })
 }
 
 /// Publishes who leads, and opens the group again when its core has died: a panicked core leaves the
 /// process alive and the group dead.
-async fn supervise(opener: Opener, parts: Parts, core: Arc<GroupCore>) {
+async fn supervise(opener: Opener, parts: Arc<Parts>, core: Arc<GroupCore>) {
     loop {
         follow(&core).await;
         core.leadership
@@ -422,6 +424,11 @@ async fn supervise(opener: Opener, parts: Parts, core: Arc<GroupCore>) {
                 group,
                 "the Raft core stopped unexpectedly; reopening the group"
             );
+            opener
+                .sessions
+                .peers()
+                .supervisor()
+                .report_restart("raft_core");
         }
         loop {
             tokio::time::sleep(REOPEN_PAUSE).await;

@@ -106,6 +106,7 @@ const SKIPPED_TERMS_MIN: u64 = 1_000;
 const SKIPPED_TERMS_SPREAD: u64 = 1_000;
 
 /// Reports the replicas here to the other nodes, asks these when one is opened, and decides.
+#[derive(Clone)]
 pub struct Checker {
     pub directory: Directory,
     pub peers: Peers,

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hikyaku_storage::DiskSpace;
+use hikyaku_tasks::Supervisor;
 use hyper_util::rt::TokioIo;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
@@ -57,6 +58,7 @@ const RELAYED_MAX: usize = 256;
 pub struct Peers(Arc<Shared>);
 
 struct Shared {
+    supervisor: Supervisor,
     net: Arc<dyn Net>,
     identity: Identity,
     known: Mutex<BTreeMap<u64, Peer>>,
@@ -165,7 +167,18 @@ impl Peers {
         identity: Identity,
         addresses: impl IntoIterator<Item = (u64, String)>,
     ) -> Self {
+        Self::supervised(Supervisor::default(), net, identity, addresses)
+    }
+
+    /// The same with the supervisor of the process, under which all tasks of the node then run.
+    pub fn supervised(
+        supervisor: Supervisor,
+        net: Arc<dyn Net>,
+        identity: Identity,
+        addresses: impl IntoIterator<Item = (u64, String)>,
+    ) -> Self {
         let peers = Self(Arc::new(Shared {
+            supervisor,
             net,
             identity,
             known: Mutex::default(),
@@ -422,10 +435,17 @@ impl Peers {
                 counters,
             );
             // It ends with the last handle of the stream.
-            tokio::spawn(task);
+            self.supervisor()
+                .spawn_critical("peer_stream", task)
+                .detach();
             stream
         });
         Some(stream.clone())
+    }
+
+    /// Applies the failure policies of this node's tasks.
+    pub fn supervisor(&self) -> &Supervisor {
+        &self.0.supervisor
     }
 
     /// What was sent over streams of commands.

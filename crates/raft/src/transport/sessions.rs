@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
+use hikyaku_tasks::Task;
 use tokio::sync::Semaphore;
-use tokio::task::JoinSet;
 
 use super::clocks::Clocks;
 use super::connection::StreamKind;
@@ -38,7 +38,7 @@ struct Shared {
 #[derive(Default)]
 struct Open {
     by_node: BTreeMap<u64, Session>,
-    tasks: JoinSet<()>,
+    tasks: Vec<Task>,
 }
 
 /// The streams to one peer.
@@ -70,7 +70,7 @@ impl Sessions {
         if let Some(session) = open.by_node.get(&node) {
             return session.clone();
         }
-        let stream = |tasks: &mut JoinSet<()>, kind, window, counters: &StreamCounters| {
+        let stream = |tasks: &mut Vec<Task>, kind, window, counters: &StreamCounters| {
             let timeout = shared.timeout;
             let (stream, task) = RequestStream::new(
                 node,
@@ -85,7 +85,12 @@ impl Sessions {
                 (kind == StreamKind::Control).then(|| shared.clocks.clone()),
                 counters.clone(),
             );
-            tasks.spawn(task);
+            tasks.push(
+                shared
+                    .peers
+                    .supervisor()
+                    .spawn_critical("peer_stream", task),
+            );
             stream
         };
         let control = stream(
@@ -116,16 +121,16 @@ impl Sessions {
         {
             let mut open = self.lock();
             open.by_node.retain(|node, _| nodes.contains(node));
-            while open.tasks.try_join_next().is_some() {}
+            open.tasks.retain(|task| !task.is_finished());
         }
         for node in nodes {
             self.with(node).control.wake();
         }
     }
 
-    /// Runs a task until [`Sessions::stop`].
-    pub fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) {
-        self.lock().tasks.spawn(task);
+    /// Keeps a task until [`Sessions::stop`].
+    pub fn keep(&self, task: Task) {
+        self.lock().tasks.push(task);
     }
 
     pub fn peers(&self) -> &Peers {

@@ -5,8 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_proto::node as wire;
-use tokio::sync::oneshot;
-use tokio::task::{JoinSet, spawn_blocking};
+use hikyaku_tasks::{Task, blocking};
+use tokio::sync::Mutex;
 use tokio::time::sleep;
 
 use super::partitions::PartitionSampler;
@@ -30,14 +30,16 @@ pub trait Resources: Send + 'static {
 
 /// The sampling task of a process. Dropping it cancels the task.
 pub struct Sampling {
-    stop: oneshot::Sender<()>,
-    task: JoinSet<()>,
+    sampler: Arc<Mutex<Sampler>>,
+    task: Task,
 }
 
 struct Sampler {
     records: Arc<Records>,
     resources: Box<dyn Resources>,
     started_at_ms: u64,
+    /// The slot that has not ended yet.
+    current: Slot,
     requests: u64,
     /// By partition and term.
     partitions: BTreeMap<(u32, u64), PartitionSampler>,
@@ -47,7 +49,9 @@ struct Sampler {
 impl Sampling {
     /// Starts the task.
     pub fn start(records: Arc<Records>, resources: Box<dyn Resources>) -> Self {
+        let supervisor = records.node.supervisor().clone();
         let sampler = Sampler {
+            current: slot_at(records.time_series().now_ms()),
             started_at_ms: records.time_series().now_ms(),
             records,
             resources,
@@ -55,51 +59,45 @@ impl Sampling {
             partitions: BTreeMap::new(),
             full_samples_needed: BTreeSet::new(),
         };
-        let (stop, stopped) = oneshot::channel();
-        let mut task = JoinSet::new();
-        task.spawn(run(sampler, stopped));
-        Self { stop, task }
+        let sampler = Arc::new(Mutex::new(sampler));
+        let task = supervisor.spawn_restarting("time_series", Arc::clone(&sampler), run);
+        Self { sampler, task }
     }
 
     /// Reports the remaining traffic and ends the task. Call it after the last response, and before the node stops.
-    pub async fn stop(mut self) {
-        drop(self.stop);
-        if let Some(Err(error)) = self.task.join_next().await {
-            tracing::error!(%error, "the sampling task failed before shutdown");
-        }
+    pub async fn stop(self) {
+        Task::stop_all([self.task]).await;
+        let mut sampler = self.sampler.lock().await;
+        let current = sampler.current;
+        let mut report = sampler.sample_process(current);
+        report.is_last = true;
+        sampler
+            .records
+            .time_series()
+            .publish(&report, LAST_REPORT_LIMIT)
+            .await;
     }
 }
 
-async fn run(mut sampler: Sampler, mut stopped: oneshot::Receiver<()>) {
+async fn run(sampler: Arc<Mutex<Sampler>>) {
+    let mut sampler = sampler.lock_owned().await;
     let records = Arc::clone(&sampler.records);
     let series = records.time_series();
-    let mut current = slot_at(series.now_ms());
     loop {
-        let rest_ms = start_ms(current + 1).saturating_sub(series.now_ms());
-        tokio::select! {
-            _ = &mut stopped => break,
-            () = sleep(Duration::from_millis(rest_ms)) => {}
-        }
-        current = slot_at(series.now_ms()).max(current + 1);
-        let slot = current - 1;
-        let sampling = spawn_blocking(move || {
+        let rest_ms = start_ms(sampler.current + 1).saturating_sub(series.now_ms());
+        sleep(Duration::from_millis(rest_ms)).await;
+        sampler.current = slot_at(series.now_ms()).max(sampler.current + 1);
+        let slot = sampler.current - 1;
+        let sample = move || {
             let mut report = sampler.sample_process(slot);
             report.partitions = sampler.sample_partitions(slot);
             (sampler, report)
-        });
-        let Ok((returned, report)) = sampling.await else {
-            return;
         };
-        sampler = returned;
+        let report;
+        (sampler, report) = blocking(sample).await;
         series.close(slot, records.node.running_processes()).await;
-        tokio::select! {
-            _ = &mut stopped => break,
-            needed = series.publish(&report, REPORT_LIMIT) => sampler.full_samples_needed = needed,
-        }
+        sampler.full_samples_needed = series.publish(&report, REPORT_LIMIT).await;
     }
-    let mut report = sampler.sample_process(current);
-    report.is_last = true;
-    series.publish(&report, LAST_REPORT_LIMIT).await;
 }
 
 impl Sampler {

@@ -12,6 +12,7 @@ use hikyaku_cluster::{Catalogue, Node};
 use hikyaku_metadata::{GroupKey, QueueRole, TenantId};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{PartitionId, QueueId};
+use hikyaku_tasks::blocking;
 
 use super::collector::{Collector, Queues};
 use super::slots::{Slot, slot_at};
@@ -157,19 +158,18 @@ impl TimeSeries {
     }
 
     /// Runs off the threads that serve requests, because a job may visit every series.
-    async fn with_collector<T: Default + Send + 'static>(
+    async fn with_collector<T: Send + 'static>(
         self: &Arc<Self>,
         job: impl FnOnce(&mut Collector, &Catalogue) -> T + Send + 'static,
     ) -> T {
         let this = Arc::clone(self);
-        let result = tokio::task::spawn_blocking(move || {
+        blocking(move || {
             let mut collector = this.collector.lock().expect("no panic under this lock");
             let result = job(&mut collector, this.node.catalogue());
             this.bytes.store(collector.bytes(), Ordering::Relaxed);
             result
-        });
-        // A panic is logged by its hook.
-        result.await.unwrap_or_default()
+        })
+        .await
     }
 }
 

@@ -9,8 +9,8 @@ use futures_util::future::BoxFuture;
 use hikyaku_cluster::PartitionHandle;
 use hikyaku_metadata::{Feature, TenantId};
 use hikyaku_queue::PartitionId;
-use tokio::sync::oneshot;
-use tokio::task::JoinSet;
+use hikyaku_tasks::Task;
+use tokio::sync::Mutex;
 use tokio::time::{Instant, MissedTickBehavior, interval, sleep, timeout};
 
 use super::counts::{HOUR_MS, Rows, UsageKey};
@@ -40,13 +40,13 @@ const SAMPLE_MINUTES: u64 = 5;
 
 /// The metering tasks of a process. Dropping it cancels them.
 pub struct Metering {
-    stop: oneshot::Sender<()>,
-    task: JoinSet<()>,
+    reporting: Arc<Mutex<Reporting>>,
+    tasks: [Task; 2],
 }
 
 /// Reports the usage that this process observes.
-struct Reporting<'a> {
-    records: &'a Records,
+struct Reporting {
+    records: Arc<Records>,
     reporter: Reporter,
     started: Instant,
     /// The last interval that this process sampled.
@@ -63,38 +63,36 @@ struct RestoredCluster<'a> {
 impl Metering {
     /// Starts the tasks.
     pub fn start(records: Arc<Records>) -> Self {
-        let (stop, stopped) = oneshot::channel();
-        let mut task = JoinSet::new();
-        task.spawn(async move {
-            let mut reporting = Reporting {
-                records: &records,
-                reporter: Reporter::new(records.node.entropy().draw_nonzero_u64()),
-                started: Instant::now(),
-                sampled: BTreeMap::new(),
-            };
-            tokio::select! {
-                _ = stopped => {}
-                () = reporting.run() => {}
-                () = roll_up(&records) => {}
-            }
-            let finished = timeout(FINAL_REPORT_LIMIT, reporting.finish()).await;
-            if finished.is_err() {
-                tracing::warn!("failed to store the last usage report before shutdown");
-            }
-        });
-        Self { stop, task }
+        let reporting = Arc::new(Mutex::new(Reporting {
+            records: Arc::clone(&records),
+            reporter: Reporter::new(records.node.entropy().draw_nonzero_u64()),
+            started: Instant::now(),
+            sampled: BTreeMap::new(),
+        }));
+        let supervisor = records.node.supervisor();
+        let tasks = [
+            supervisor.spawn_restarting("usage_reports", reporting.clone(), async |reporting| {
+                reporting.lock().await.run().await
+            }),
+            supervisor.spawn_restarting("usage_roll_up", records.clone(), roll_up),
+        ];
+        Self { reporting, tasks }
     }
 
     /// Reports the remaining counts and ends the tasks. Call it after the last response, and before the node stops.
-    pub async fn stop(mut self) {
-        drop(self.stop);
-        if let Some(Err(error)) = self.task.join_next().await {
-            tracing::error!(%error, "the metering task failed before shutdown");
+    pub async fn stop(self) {
+        Task::stop_all(self.tasks).await;
+        let mut reporting = self.reporting.lock().await;
+        if timeout(FINAL_REPORT_LIMIT, reporting.finish())
+            .await
+            .is_err()
+        {
+            tracing::warn!("failed to store the last usage report before shutdown");
         }
     }
 }
 
-impl Reporting<'_> {
+impl Reporting {
     async fn run(&mut self) {
         let mut ticks = interval(REPORT_INTERVAL);
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
@@ -113,7 +111,8 @@ impl Reporting<'_> {
     }
 
     async fn report(&mut self) -> Result<(), JournalError> {
-        let (records, clock) = (self.records, self.records.node.clock());
+        let records = &*Arc::clone(&self.records);
+        let clock = records.node.clock();
         self.reporter.flush(records, clock.elapsed()).await?;
         if !is_finalized(records) {
             if self.started.elapsed() > FINALIZATION_WAIT {
@@ -142,7 +141,7 @@ impl Reporting<'_> {
             let leads = handle.leadership().serving && !handle.is_cut_off();
             if leads && self.sampled.insert(partition, interval) != Some(interval) {
                 let sample = Some((partition.0.into(), interval));
-                let rows = stored_rows(self.records, &handle);
+                let rows = stored_rows(&self.records, &handle);
                 self.reporter.add(rows, sample, clock.elapsed());
             }
         }
@@ -163,7 +162,8 @@ fn stored_rows(records: &Records, partition: &PartitionHandle) -> Rows {
     rows
 }
 
-async fn roll_up(records: &Records) {
+async fn roll_up(records: Arc<Records>) {
+    let records = &*records;
     loop {
         sleep(ROLL_UP_INTERVAL).await;
         if records.node.control().leads().is_none() || !is_finalized(records) {

@@ -44,9 +44,9 @@ impl Default for TopicsConfig {
 }
 
 impl TopicsConfig {
-    pub(crate) fn for_gateway(&self, bodies_bytes: usize) -> TopicConfig {
+    pub(crate) fn for_gateway(&self, bodies_bytes: usize, ports: Ports) -> TopicConfig {
         TopicConfig {
-            ports: Ports::default(),
+            ports,
             certificate_url: self.certificate_url.as_ref().map(|it| it.0.clone()),
             require_queue_policy: self.require_queue_policy,
             allowed_networks: self.allowed_networks.clone(),

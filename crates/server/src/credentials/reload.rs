@@ -1,9 +1,9 @@
 //! Files that a running node reads again: at an interval, and at once after SIGHUP.
 
-use crate::blocking::blocking;
+use hikyaku_tasks::{Supervisor, Task, blocking};
+use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::watch;
-use tokio::task::JoinSet;
+use tokio::sync::{Mutex, watch};
 use tokio::time::MissedTickBehavior;
 
 /// Something that is read from files and used while the node runs.
@@ -12,63 +12,52 @@ pub(crate) trait Reload: Send + 'static {
     fn reload(&mut self, forced: bool);
 }
 
-/// The tasks that read files again.
+/// The tasks that read files again, until it is dropped.
 pub(crate) struct Reloader {
+    supervisor: Supervisor,
     every: Duration,
     reloads: watch::Receiver<u64>,
-    stop: watch::Sender<bool>,
-    tasks: JoinSet<()>,
+    tasks: Vec<Task>,
 }
 
 impl Reloader {
     /// Without files yet. `reloads` changes with each SIGHUP.
-    pub(crate) fn new(every: Duration, reloads: watch::Receiver<u64>) -> Self {
+    pub(crate) fn new(
+        supervisor: Supervisor,
+        every: Duration,
+        reloads: watch::Receiver<u64>,
+    ) -> Self {
         Self {
+            supervisor,
             every,
             reloads,
-            stop: watch::Sender::new(false),
-            tasks: JoinSet::new(),
+            tasks: Vec::new(),
         }
     }
 
     /// Reads these files again from now on.
     pub(crate) fn add(&mut self, files: impl Reload) {
-        let (reloads, stop) = (self.reloads.clone(), self.stop.subscribe());
-        self.tasks
-            .spawn(reload_until_stopped(files, self.every, reloads, stop));
-    }
-
-    /// Ends all tasks.
-    pub(crate) async fn close(mut self) {
-        self.stop.send_replace(true);
-        while let Some(ended) = self.tasks.join_next().await {
-            if let Err(error) = ended {
-                tracing::error!(%error, "a credential reload task panicked");
-            }
-        }
+        let files: Arc<Mutex<dyn Reload>> = Arc::new(Mutex::new(files));
+        let state = (files, self.every, self.reloads.clone());
+        self.tasks.push(
+            self.supervisor
+                .spawn_restarting("credential_reload", state, reload),
+        );
     }
 }
 
-async fn reload_until_stopped(
-    mut files: impl Reload,
-    every: Duration,
-    mut reloads: watch::Receiver<u64>,
-    mut stop: watch::Receiver<bool>,
+async fn reload(
+    (files, every, mut reloads): (Arc<Mutex<dyn Reload>>, Duration, watch::Receiver<u64>),
 ) {
     let mut ticks = tokio::time::interval(every);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         // No branch loses anything: ticks are repeated, and a change of `reloads` stays until it is seen.
         let forced = tokio::select! {
-            // An error means that the sender is gone, which is taken as a request to stop.
-            _ = stop.wait_for(|stop| *stop) => return,
             Ok(()) = reloads.changed() => true,
             _ = ticks.tick() => false,
         };
-        files = blocking(move || {
-            files.reload(forced);
-            files
-        })
-        .await;
+        let mut files = Arc::clone(&files).lock_owned().await;
+        blocking(move || files.reload(forced)).await;
     }
 }

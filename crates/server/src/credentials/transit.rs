@@ -3,6 +3,7 @@
 //! It uses only `encrypt`, which creates a key that does not exist, and `decrypt`. It never deletes a key. A key's name
 //! is its path on the server, `MOUNT/keys/NAME`, so old data keys stay usable when the configured mount or prefix changes.
 
+use hikyaku_tasks::blocking;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -24,7 +25,6 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, timeout_at};
 use zeroize::Zeroizing;
 
-use crate::blocking::blocking;
 use crate::config::TransitConfig;
 
 /// The timeout of one operation, including its retries. A client's request may be waiting for it.

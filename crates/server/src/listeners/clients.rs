@@ -6,20 +6,20 @@ use crate::credentials::access_keys::{AccessFiles, ReloadedAccess};
 use crate::credentials::reload::Reloader;
 use crate::credentials::tls::{Certificate, PairFiles, TlsError};
 use crate::error::RunError;
+use crate::platform::Platform;
 use crate::shutdown::Shutdown;
 use hikyaku_cluster::Clock;
 use hikyaku_delivery::Delivery;
-use hikyaku_gateway::{
-    Gateway, GatewayConfig, GatewayLimits, MetricsSource, StartupGate, listen_tcp,
-};
+use hikyaku_delivery::ports::Ports;
+use hikyaku_gateway::{Gateway, GatewayConfig, GatewayLimits, MetricsSource, StartupGate};
 use hikyaku_records::Records;
+use hikyaku_tasks::Task;
 use rustls::ServerConfig;
 use std::net::SocketAddr;
 use std::num::{NonZeroU32, NonZeroU64};
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
-use tokio::task::JoinSet;
 
 /// The certificate of the port of clients, and the TLS configurations that use it.
 pub(crate) struct Tls {
@@ -53,13 +53,14 @@ pub(crate) struct ClientListener {
     address: SocketAddr,
     startup_status: watch::Sender<String>,
     stop: watch::Sender<bool>,
-    serving: JoinSet<()>,
+    serving: Task,
 }
 
 impl ClientListener {
     /// Opens the port; without `tls` connections are not encrypted. Until there is a node, requests are answered with
     /// errors that SDKs retry, unless `gate` holds them.
-    pub(crate) async fn open(
+    pub(crate) fn open(
+        platform: &dyn Platform,
         files: AccessFiles,
         tls: Option<Tls>,
         gate: StartupGate,
@@ -68,14 +69,16 @@ impl ClientListener {
         let config = &files.config;
         let access = files.read()?;
         let address = config.listen;
-        let port = listen_tcp(address);
-        let port = port.map_err(|source| RunError::Listen { address, source })?;
-        let address = port.local_addr().unwrap_or(address);
+        let port = platform.open_client_port(address);
+        let (address, serve) = port.map_err(|source| RunError::Listen { address, source })?;
         let stop = watch::Sender::new(false);
         let startup_status = watch::Sender::new("opening the volume".to_owned());
-        let mut gateway =
-            Gateway::without_node(startup_status.subscribe(), gateway_config(config), access)
-                .with_startup_gate(gate);
+        let mut gateway = Gateway::without_node(
+            startup_status.subscribe(),
+            gateway_config(config, platform.delivery_ports()),
+            access,
+        )
+        .with_startup_gate(gate);
         if let Some(tls) = tls {
             let metrics = tls.certificate.metrics();
             gateway = gateway.with_tls(tls.port);
@@ -87,8 +90,10 @@ impl ClientListener {
             gateway: Arc::clone(&gateway),
             files,
         });
-        let mut serving = JoinSet::new();
-        serving.spawn(Arc::clone(&gateway).serve_tcp(port, stop.subscribe()));
+        let serving = serve(Arc::clone(&gateway), stop.subscribe());
+        let serving = platform
+            .supervisor()
+            .spawn_critical("client_listener", serving);
         Ok(Self {
             gateway,
             address,
@@ -137,26 +142,17 @@ impl ClientListener {
         self.gateway.drain();
         tokio::time::sleep_until(shutdown.clients_close_at()).await;
         self.stop.send_replace(true);
-        let ended = join_all(&mut self.serving);
+        let ended = self.serving.join();
         let cut_off = match tokio::time::timeout_at(shutdown.clients_deadline(), ended).await {
             Ok(()) => 0,
             Err(_) => self.gateway.connections(),
         };
         shutdown.clients_closed(self.gateway.ended_polls(), cut_off);
-        self.serving.shutdown().await;
+        Task::stop_all([self.serving]).await;
     }
 }
 
-/// Waits for the end of all tasks.
-async fn join_all(tasks: &mut JoinSet<()>) {
-    while let Some(ended) = tasks.join_next().await {
-        if let Err(error) = ended {
-            tracing::error!(%error, "a client listener task failed before shutdown");
-        }
-    }
-}
-
-fn gateway_config(config: &Config) -> GatewayConfig {
+fn gateway_config(config: &Config, ports: Ports) -> GatewayConfig {
     let limits = &config.limits;
     GatewayConfig {
         public_url: config.public_url.as_ref().map(|it| it.0.clone()),
@@ -167,7 +163,7 @@ fn gateway_config(config: &Config) -> GatewayConfig {
         serves_metrics: config.metrics.on_client_port,
         shown_queues: config.metrics.queues.clone(),
         traced_ratio: (config.traces.endpoint.as_ref()).map(|_| config.traces.sample_ratio.0),
-        topics: config.topics.for_gateway(limits.bodies_bytes),
+        topics: config.topics.for_gateway(limits.bodies_bytes, ports),
         limits: GatewayLimits {
             connections: limits.connections,
             connections_per_address: limits.connections_per_address,

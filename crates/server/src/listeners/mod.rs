@@ -4,6 +4,6 @@ pub(crate) mod clients;
 pub(crate) mod operators;
 pub(crate) mod peers;
 mod resettable;
-mod tcp;
+pub(crate) mod tcp;
 
 pub(crate) use tcp::close_peer_connections;

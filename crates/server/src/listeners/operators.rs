@@ -1,16 +1,18 @@
 //! The port of operators. It opens before the node is part of a cluster, so that operators can ask what it waits for, and
 //! closes last, so that the report of a stop can still be sent.
 
-use crate::config::Config;
+use crate::config::{AdminConfig, Config};
 use crate::credentials::operator_token;
 use crate::error::RunError;
 use crate::listeners::clients::ClientListener;
+use crate::platform::{Platform, ServeOperators};
 use futures_util::future::BoxFuture;
 use hikyaku_admin::{ActionError, AdminPort, AdminService, StartupState, StopOrder, TenantActions};
 use hikyaku_cluster::Founding;
 use hikyaku_gateway::{Gateway, bind_tcp};
 use hikyaku_metadata::{QueueRecord, SealingKeys, TenantId};
 use hikyaku_records::Records;
+use hikyaku_tasks::Task;
 use rustls::ServerConfig;
 use std::io;
 use std::net::{IpAddr, SocketAddr};
@@ -18,7 +20,6 @@ use std::sync::Arc;
 use std::time::Duration;
 use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
-use tokio::task::JoinSet;
 
 /// How long a starting development server leaves admin connections in the backlog. After that, operators can query why
 /// it is not ready.
@@ -87,12 +88,13 @@ pub(crate) struct OperatorListener {
     startup_state: watch::Sender<StartupState>,
     stop_orders: mpsc::Receiver<StopOrder>,
     stop: oneshot::Sender<()>,
-    serving: JoinSet<()>,
+    serving: Option<Task>,
 }
 
 impl OperatorListener {
     /// Opens the port, if the configuration has one.
-    pub(crate) async fn open(
+    pub(crate) fn open(
+        platform: &dyn Platform,
         config: &Config,
         tls: Option<Arc<ServerConfig>>,
         sealing: Option<SealingKeys>,
@@ -101,44 +103,28 @@ impl OperatorListener {
         let startup_state = watch::Sender::new(StartupState::Starting);
         let (order, stop_orders) = mpsc::channel(1);
         let (stop, stopped) = oneshot::channel();
-        let mut serving = JoinSet::new();
-        if let Some(address) = config.admin.listen {
-            let token = config
-                .admin
-                .token_file
-                .as_deref()
-                .map(operator_token::read)
-                .transpose()?;
-            let metrics_token = config.admin.metrics_token_file.as_deref();
-            let metrics_token = metrics_token.map(operator_token::read).transpose()?;
-            if token.is_none() {
-                tracing::info!(
-                    %address,
-                    "no admin token is configured: any user of this machine can administer the cluster"
-                );
-            }
-            let listener = listen(address, config.admin.listener.as_deref())
-                .map_err(|source| RunError::ListenForOperators { address, source })?;
-            let gateway = clients.gateway();
-            let port = AdminPort::new(listener, token, tls, move || gateway.metrics_page())
-                .with_metrics_token(metrics_token);
-            let startup_status = clients.startup_status();
-            let service = AdminService::new(startup_state.subscribe(), startup_status, order)
-                .with_sealing_keys(sealing)
-                .with_tenant_actions(Arc::new(GatewayActions {
-                    gateway: clients.gateway(),
-                    default_tenant: config.auth.default_tenant(),
-                }));
-            let stop = async {
-                // An error means that the sender is gone, which is taken as a request to stop.
-                stopped.await.ok();
-            };
-            let gate = clients.gateway().startup_gate().clone();
-            serving.spawn(async move {
-                tokio::time::timeout(STARTUP_WAIT, gate.wait()).await.ok();
-                hikyaku_admin::serve(port, service, Box::pin(stop)).await;
+        let serving = platform
+            .open_admin_port(config, tls, clients.gateway())?
+            .map(|serve| {
+                let startup_status = clients.startup_status();
+                let service = AdminService::new(startup_state.subscribe(), startup_status, order)
+                    .with_sealing_keys(sealing)
+                    .with_tenant_actions(Arc::new(GatewayActions {
+                        gateway: clients.gateway(),
+                        default_tenant: config.auth.default_tenant(),
+                    }));
+                let stop = async {
+                    // An error means that the sender is gone, which is taken as a request to stop.
+                    stopped.await.ok();
+                };
+                let gate = clients.gateway().startup_gate().clone();
+                platform
+                    .supervisor()
+                    .spawn_critical("admin_listener", async move {
+                        tokio::time::timeout(STARTUP_WAIT, gate.wait()).await.ok();
+                        serve(service, Box::pin(stop)).await;
+                    })
             });
-        }
         Ok(Self {
             startup_state,
             stop_orders,
@@ -168,12 +154,39 @@ impl OperatorListener {
     pub(crate) async fn close(mut self) {
         // Without a port there is no receiver.
         self.stop.send(()).ok();
-        while let Some(ended) = self.serving.join_next().await {
-            if let Err(error) = ended {
-                tracing::error!(%error, "the admin listener failed before shutdown");
-            }
+        if let Some(serving) = &mut self.serving {
+            serving.join().await;
         }
     }
+}
+
+/// Opens the admin port of the operating system.
+pub(crate) fn open_tcp(
+    address: SocketAddr,
+    config: &AdminConfig,
+    tls: Option<Arc<ServerConfig>>,
+    gateway: Arc<Gateway>,
+) -> Result<ServeOperators, RunError> {
+    let token = config
+        .token_file
+        .as_deref()
+        .map(operator_token::read)
+        .transpose()?;
+    let metrics_token = config.metrics_token_file.as_deref();
+    let metrics_token = metrics_token.map(operator_token::read).transpose()?;
+    if token.is_none() {
+        tracing::info!(
+            %address,
+            "no admin token is configured: any user of this machine can administer the cluster"
+        );
+    }
+    let listener = listen(address, config.listener.as_deref())
+        .map_err(|source| RunError::ListenForOperators { address, source })?;
+    let port = AdminPort::new(listener, token, tls, move || gateway.metrics_page())
+        .with_metrics_token(metrics_token);
+    Ok(Box::new(|service, stop| {
+        hikyaku_admin::serve(port, service, stop)
+    }))
 }
 
 /// Binds the address, or takes over a socket that is bound to it already.

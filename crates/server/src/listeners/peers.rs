@@ -3,7 +3,6 @@
 use crate::config::Config;
 use crate::credentials::reload::Reloader;
 use crate::credentials::tls::{CertificateMetrics, PeerCredentials, TlsError};
-use crate::listeners::tcp::Tcp;
 use hikyaku_cluster::Clock;
 use hikyaku_raft::{Net, SecureNet};
 use std::sync::Arc;
@@ -17,11 +16,11 @@ pub(crate) struct PeerNetwork {
 impl PeerNetwork {
     /// Reads the credentials, which have to be valid now, and adds them to the files that are read again.
     pub(crate) fn open(
+        plain: Arc<dyn Net>,
         config: &Config,
         clock: &Arc<dyn Clock>,
         reloader: &mut Reloader,
     ) -> Result<Self, TlsError> {
-        let plain: Arc<dyn Net> = Arc::new(Tcp);
         let tls = &config.cluster.tls;
         let (Some(files), Some(name)) = (tls.files(), &tls.name) else {
             return Ok(Self {

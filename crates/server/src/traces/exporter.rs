@@ -4,12 +4,12 @@
 //! take.
 
 use super::counts::{CountingExporter, CountingQueue, Counts};
-use crate::blocking::blocking;
 use crate::config::Config;
 use crate::error::RunError;
 use crate::listeners::clients::ClientListener;
 use hikyaku_net::GrpcConnector;
 use hikyaku_net::tls::system_roots;
+use hikyaku_tasks::blocking;
 use opentelemetry::{KeyValue, global};
 use opentelemetry_otlp::{
     OTEL_EXPORTER_OTLP_TIMEOUT, OTEL_EXPORTER_OTLP_TIMEOUT_DEFAULT,

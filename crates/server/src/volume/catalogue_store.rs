@@ -5,6 +5,7 @@
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{CatalogueCopy, CopyUpdate, MemoryCopy, Pairs};
 use hikyaku_storage::{Catalogue, CatalogueError, CatalogueStore};
+use hikyaku_tasks::blocking;
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -42,16 +43,13 @@ impl<S: CatalogueStore + 'static> CatalogueCopy for SledCopy<S> {
     fn apply(&self, update: CopyUpdate) -> BoxFuture<'static, io::Result<()>> {
         let store = Arc::clone(&self.0);
         Box::pin(async move {
-            let written = tokio::task::spawn_blocking(move || {
+            let write = move || {
                 if update.replace_all {
                     store.clear()?;
                 }
                 store.apply(update.revision, update.puts, update.deletes)
-            });
-            written
-                .await
-                .map_err(io::Error::other)?
-                .map_err(io::Error::other)
+            };
+            blocking(write).await.map_err(io::Error::other)
         })
     }
 }

@@ -3,12 +3,12 @@
 //! Every release reads that file first. An older one therefore exits before it opens the log, instead of voting
 //! in groups whose entries it cannot apply.
 
-use crate::blocking::blocking;
 use crate::volume::node_id;
 use hikyaku_cluster::Node;
 use hikyaku_metadata::{Feature, FormatLevel};
 use hikyaku_raft::until_tick;
 use hikyaku_storage::Disk;
+use hikyaku_tasks::blocking;
 use std::convert::Infallible;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;

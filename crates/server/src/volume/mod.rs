@@ -7,6 +7,7 @@ pub(crate) mod membership;
 pub(crate) mod node_id;
 pub(crate) mod permissions;
 mod small_file;
+pub(crate) mod storage;
 pub(crate) mod time_notes;
 
 use crate::volume::membership::Membership;

@@ -2,7 +2,6 @@
 //! or an ordinal, so a node with an empty volume is a new node.
 
 use crate::volume::small_file;
-use hikyaku_cluster::Entropy;
 use hikyaku_metadata::FormatLevel;
 use hikyaku_storage::Disk;
 use std::io;
@@ -33,7 +32,7 @@ pub enum IdentityError {
 }
 
 /// Reads the node id of a volume; a new volume gets one.
-pub fn of_volume(disk: &dyn Disk, entropy: &dyn Entropy) -> Result<u64, IdentityError> {
+pub fn of_volume(disk: &dyn Disk, new_id: impl FnOnce() -> u64) -> Result<u64, IdentityError> {
     if let Some(text) = small_file::read(disk, FILE)? {
         return match parse(&text) {
             Some((_, level)) if level > FormatLevel::LATEST => {
@@ -43,7 +42,7 @@ pub fn of_volume(disk: &dyn Disk, entropy: &dyn Entropy) -> Result<u64, Identity
             None => Err(IdentityError::Malformed(text)),
         };
     }
-    let node = entropy.draw_nonzero_u64();
+    let node = new_id();
     small_file::replace(disk, FILE, &format!("{FORM}{node:016x}\n"))?;
     tracing::info!(
         node = format_args!("{node:016x}"),
@@ -83,26 +82,30 @@ mod tests {
     use super::*;
     use hikyaku_storage::{CrashKind, SimDisk};
 
+    fn new_id() -> u64 {
+        hikyaku_cluster::Entropy::draw_nonzero_u64(&seeded::fill_bytes)
+    }
+
     #[test]
     fn an_id_survives_a_power_cut() {
         let disk = SimDisk::new(1);
-        let minted = of_volume(&disk, &seeded::fill_bytes).unwrap();
+        let minted = of_volume(&disk, new_id).unwrap();
         let disk = disk.crash(CrashKind::PowerCut);
-        assert_eq!(of_volume(&disk, &seeded::fill_bytes).unwrap(), minted);
+        assert_eq!(of_volume(&disk, new_id).unwrap(), minted);
     }
 
     #[test]
     fn a_volume_opens_only_up_to_the_latest_level() {
         let disk = SimDisk::new(1);
-        let id = of_volume(&disk, &seeded::fill_bytes).unwrap();
+        let id = of_volume(&disk, new_id).unwrap();
         require_level(&disk, FormatLevel::LATEST).unwrap();
-        assert_eq!(of_volume(&disk, &seeded::fill_bytes).unwrap(), id);
+        assert_eq!(of_volume(&disk, new_id).unwrap(), id);
         let text = small_file::read(&disk, FILE).unwrap().unwrap();
         assert!((0..text.len()).all(|length| parse(&text[..length]).is_none()));
 
         require_level(&disk, FormatLevel(FormatLevel::LATEST.0 + 1)).unwrap();
         require_level(&disk, FormatLevel::LATEST).unwrap();
-        let error = of_volume(&disk, &seeded::fill_bytes).unwrap_err();
+        let error = of_volume(&disk, new_id).unwrap_err();
         assert!(matches!(error, IdentityError::NewerLevel(_)), "{error}");
     }
 
@@ -110,7 +113,7 @@ mod tests {
     fn a_file_without_an_id_is_refused() {
         let disk = SimDisk::new(1);
         small_file::replace(&disk, FILE, "hikyaku node 2\n07\n").unwrap();
-        let refused = of_volume(&disk, &seeded::fill_bytes).unwrap_err();
+        let refused = of_volume(&disk, new_id).unwrap_err();
         assert!(matches!(refused, IdentityError::Malformed(_)), "{refused}");
     }
 }

@@ -2,12 +2,12 @@
 //!
 //! The file is text, and its last line marks the end, so that a truncated file is not read as a shorter one.
 
-use crate::blocking::blocking;
 use crate::volume::small_file;
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{TimeNote, TimeNotes};
 use hikyaku_raft::DatedTime;
 use hikyaku_storage::Disk;
+use hikyaku_tasks::blocking;
 use std::io;
 use std::sync::Arc;
 

@@ -9,6 +9,7 @@ use crate::read::expiry::CacheExpiry;
 use crate::types::Work;
 use std::cell::Cell;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -33,28 +34,14 @@ impl Workers {
         let (write_ended, writing) = oneshot::channel();
         let (reclaim_ended, reclaiming) = oneshot::channel();
         let (scrub_ended, scrubbing) = oneshot::channel();
-        let (for_writer, for_reclaimer) = (engine.clone(), engine.clone());
-        let for_scrub = engine.clone();
         match engine.shared.work {
             Work::Thread => {
-                spawn("hikyaku-log", move || {
-                    write_loop(&for_writer);
-                    // The disk has to be free for another log as soon as the end is reported.
-                    drop(for_writer);
-                    drop(write_ended);
-                })?;
-                spawn("hikyaku-reclaim", move || {
-                    reclaim_loop(&for_reclaimer);
-                    drop(for_reclaimer);
-                    drop(reclaim_ended);
-                })?;
-                spawn("hikyaku-scrub", move || {
-                    scrub_loop(&for_scrub);
-                    drop(for_scrub);
-                    drop(scrub_ended);
-                })?;
+                spawn("hikyaku-log", &engine, write_loop, write_ended)?;
+                spawn("hikyaku-reclaim", &engine, reclaim_loop, reclaim_ended)?;
+                spawn("hikyaku-scrub", &engine, scrub_loop, scrub_ended)?;
             }
             Work::Task => {
+                let [for_writer, for_reclaimer, for_scrub] = [(); 3].map(|()| engine.clone());
                 tokio::spawn(async move {
                     write_task(&for_writer).await;
                     drop(for_writer);
@@ -102,10 +89,27 @@ impl Drop for Workers {
     }
 }
 
-fn spawn(name: &str, work: impl FnOnce() + Send + 'static) -> io::Result<()> {
+/// Starts a thread whose panic stops the process, as a failed write does.
+fn spawn(
+    name: &'static str,
+    engine: &Arc<Engine>,
+    work: fn(&Engine),
+    ended: oneshot::Sender<()>,
+) -> io::Result<()> {
+    let engine = Arc::clone(engine);
+    let run = move || {
+        if catch_unwind(AssertUnwindSafe(|| work(&engine))).is_err() {
+            engine
+                .shared
+                .die(name, &io::Error::other("the thread panicked"));
+        }
+        // The disk has to be free for another log as soon as the end is reported.
+        drop(engine);
+        drop(ended);
+    };
     std::thread::Builder::new()
         .name(name.to_owned())
-        .spawn(work)
+        .spawn(run)
         .map(drop)
 }
 
@@ -281,5 +285,23 @@ async fn scrub_task(engine: &Engine) {
         lock(&engine.scrubber).pass(shared, &|bytes| read.set(read.get() + bytes));
         let owed = Duration::from_nanos(read.get().saturating_mul(1_000_000_000) / rate);
         shared.scrub_signal.wait(pause + owed).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{LogConfig, SimDisk};
+
+    #[tokio::test(crate = "seeded")]
+    async fn a_thread_that_panics_stops_the_process() {
+        let disk = Arc::new(SimDisk::new(1));
+        let log = crate::Log::open(disk.clone(), LogConfig::small(), Work::Task).unwrap();
+        let (ended, end) = oneshot::channel();
+
+        spawn("faulty", &log.workers.engine, |_| panic!("injected"), ended).unwrap();
+
+        end.await.unwrap_err();
+        assert_eq!(disk.aborted().unwrap(), "faulty: the thread panicked");
     }
 }

@@ -16,10 +16,11 @@ use tokio::sync::Barrier;
 use tokio::time::{Instant, sleep};
 
 use super::ledger::Ledger;
-use crate::machine::{Machine, PARTITIONS};
+use crate::machine::Machine;
 use crate::ports::Slept;
 use crate::runner::Outcome;
 use crate::scenarios::driver::{Driver, EVENTUALLY};
+use crate::site::PARTITIONS;
 use crate::site::{Site, Topology};
 use crate::tenants::Load;
 use crate::{access_keys, replicas};

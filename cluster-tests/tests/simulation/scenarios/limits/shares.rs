@@ -11,8 +11,8 @@ use tokio::time::{sleep, timeout};
 use super::fixture::{self, Fixture, Workload, eventually};
 use super::tenant::{Format, QUEUE, TOPIC, Target, Tenant, Webhook};
 use crate::endpoints::{Behaviour, DESCRIPTORS};
-use crate::machine::PARTITIONS;
 use crate::runner::Outcome;
+use crate::site::PARTITIONS;
 
 const WORKLOADS: &[Workload] = &[|fixture| Box::pin(within_budgets(fixture))];
 

@@ -45,13 +45,22 @@ const REQUEST_COST_BYTES: usize = 8 << 10;
 const REPORT_AFTER: Duration = Duration::from_secs(1);
 
 impl Pusher {
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "each task makes one attempt, and its panic is reported"
+    )]
     pub(super) async fn receive_all(self: Arc<Self>) {
         let mut deliveries = JoinSet::new();
         let (mut reserved_bytes, mut next_at) = (RESERVED_BYTES_MIN, Instant::now());
         // The cost of a batch is unknown before its receive, so each turn is charged for the one before.
         let mut cost_bytes = REQUEST_COST_BYTES;
         loop {
-            while deliveries.try_join_next().is_some() {}
+            while let Some(ended) = deliveries.try_join_next() {
+                if ended.is_err() {
+                    // The message returns after its visibility timeout.
+                    self.node.supervisor().report_restart("webhook");
+                }
+            }
             sleep_until(next_at).await;
             match self.node.wait_for_message(&self.buffer, PROBE_WAIT).await {
                 Ok(true) => {}

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use hikyaku_test_support::wait::until;
 use serde_json::json;
 use tokio::time::Instant;
 
@@ -51,6 +52,27 @@ async fn envelopes_have_exactly_the_headers_of_sns() {
     assert_headers(&post, &receiver, &headers);
     assert_eq!(post.member("MessageId"), id);
     assert_eq!(post.member("Message"), "飛脚");
+}
+
+#[tokio::test(crate = "seeded")]
+async fn a_pusher_outlives_a_panic() {
+    let fixture = Fixture::start().await;
+    let (mut receiver, _) = fixture.confirmed(json!({})).await;
+    let delivery = async {
+        until("it has panicked", || {
+            !fixture
+                .0
+                .node
+                .supervisor()
+                .watch_restarts()
+                .borrow()
+                .is_empty()
+        })
+        .await;
+        (fixture.publish("later").await, receiver.respond(200).await)
+    };
+    let (id, post) = fixture.0.despite_panic("webhook", delivery).await;
+    assert_eq!(post.member("MessageId"), id);
 }
 
 #[tokio::test(crate = "seeded")]

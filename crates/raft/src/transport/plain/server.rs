@@ -9,6 +9,7 @@ use std::time::Duration;
 use futures_util::stream::BoxStream;
 use futures_util::{FutureExt, SinkExt, StreamExt, TryStreamExt};
 use hikyaku_proto::node as wire;
+use hikyaku_tasks::when_woken;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -26,7 +27,6 @@ use crate::transport::net::BoxedStream;
 use crate::transport::peers::Peers;
 use crate::transport::reachability::tunnel::Tunnel;
 use crate::transport::request_stream::IDLE_PROBE_INTERVAL;
-use crate::when_woken;
 
 /// How long a new connection may take to say what it is.
 const OPENING_LIMIT: Duration = Duration::from_secs(10);
@@ -53,6 +53,7 @@ pub struct PlainServer {
 impl PlainServer {
     /// Serves the connections that open with the greeting. The stream that this gives has the others, on which HTTP/2
     /// is spoken, and has to be polled.
+    #[allow(clippy::disallowed_methods, reason = "a panic closes one connection")]
     pub fn http_connections(
         self,
         incoming: BoxStream<'static, io::Result<BoxedStream>>,

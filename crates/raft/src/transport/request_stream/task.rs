@@ -10,6 +10,7 @@ use hikyaku_backoff::Backoff;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_request::Request as Content;
+use hikyaku_tasks::when_woken;
 use prost::Message;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -24,7 +25,7 @@ use crate::transport::progress::Progress;
 use crate::transport::send_window::SendWindow;
 use crate::transport::space::space_from_wire;
 use crate::transport::stats::StreamCounters;
-use crate::{until_tick, when_woken};
+use crate::until_tick;
 
 /// Requests in one message.
 const REQUESTS_AT_ONCE: usize = 512;

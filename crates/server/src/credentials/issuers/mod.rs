@@ -7,6 +7,7 @@
 #[cfg(test)]
 mod tests;
 
+use hikyaku_tasks::blocking;
 use std::env;
 use std::error::Error;
 use std::io::Read;
@@ -33,8 +34,6 @@ use tokio::net::lookup_host;
 use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 use zeroize::Zeroizing;
-
-use crate::blocking::blocking;
 
 const SERVICE_ACCOUNT: &str = "/var/run/secrets/kubernetes.io/serviceaccount";
 

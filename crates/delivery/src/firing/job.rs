@@ -1,0 +1,127 @@
+//! Fires the due ticks of one bus or schedule group in one partition, a batch at a time.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_cluster::extension::{Job, JobLimits, Step};
+use hikyaku_metadata::{GroupKey, QueueRecord, TenantId};
+use hikyaku_queue::{Emit, EmitError, PartitionId, QueueId, Report, SubscriptionId};
+
+use super::batch::{Batch, Stall};
+use super::pacer::{PACED_BATCH_MAX, Pacer};
+use super::rule_timers;
+use crate::{Delivery, EMIT_BODIES_MAX, PublishError};
+
+/// The id under which the statistics of a bus or schedule group have the last reason why its ticks waited.
+pub const FIRING_STATUS: SubscriptionId = SubscriptionId([0; 16]);
+
+/// The longest pause during a stall, and that of a tenant whose copies are far ahead of their pace.
+const PAUSE_MAX: Duration = Duration::from_secs(2);
+
+/// Runs until no tick is due, the source is held, or another node leads the partition.
+#[derive(Clone)]
+pub(super) struct TickJob {
+    pub delivery: Arc<Delivery>,
+    pub partition: PartitionId,
+    pub source: QueueId,
+    pub pacer: Arc<Pacer>,
+    /// Whether the last step met a timer that differs from its rule.
+    pub has_outdated_timer: bool,
+}
+
+impl Job for TickJob {
+    const NAME: &'static str = "tick";
+    const LIMITS: JobLimits = JobLimits {
+        items: EMIT_BODIES_MAX,
+        contended_items: PACED_BATCH_MAX,
+        item_bytes: 4 << 10,
+        tenant_steps: 2,
+        stall_pauses: (Duration::from_millis(20), PAUSE_MAX),
+    };
+
+    fn group(&self) -> GroupKey {
+        GroupKey::Partition(self.partition)
+    }
+
+    fn tenant(&self) -> Option<TenantId> {
+        Some(self.current_source()?.tenant)
+    }
+
+    async fn prepare(&mut self, items_max: usize) -> Option<usize> {
+        let (node, source) = (&self.delivery.node, self.current_source()?);
+        if std::mem::take(&mut self.has_outdated_timer) {
+            rule_timers::reconcile(&self.delivery, &source).await;
+        }
+        let count = self.delivery.count_due(&source, self.partition, items_max);
+        if count > 0 && node.is_contended(source.tenant) {
+            let weight = node.catalogue().limits_of(source.tenant).weight();
+            self.pacer.wait(count, weight).await;
+        }
+        (count > 0).then_some(count)
+    }
+
+    async fn step(&mut self, items: usize) -> Step {
+        Box::pin(self.fire(items)).await.unwrap_or_else(|stall| {
+            self.has_outdated_timer = matches!(stall, Stall::RuleChanged);
+            Step::Stalled(Some(stall.to_string()))
+        })
+    }
+
+    async fn report(&self, reason: String) {
+        let Some(source) = self.current_source() else {
+            return;
+        };
+        tracing::warn!(tenant = %source.tenant, source = source.own_name(), reason, "ticks are delayed");
+        let report = Report {
+            error: Some(format!("delayed: {reason}")),
+            ..Report::new(FIRING_STATUS)
+        };
+        self.delivery.report_deliveries(&source, report).await.ok();
+    }
+}
+
+impl TickJob {
+    /// `None` if it is deleted or held.
+    fn current_source(&self) -> Option<Arc<QueueRecord>> {
+        let source = self.delivery.node.catalogue().get(self.source);
+        source.filter(|source| self.delivery.fires_ticks_of(source))
+    }
+
+    async fn fire(&self, count: usize) -> Result<Step, Stall> {
+        let (node, delivery) = (&*self.delivery.node, &*self.delivery);
+        // It may have changed during the wait for the turn.
+        let source = self.current_source().ok_or(Stall::Outdated)?;
+        let page = delivery.read_due(&source, self.partition, count).await?;
+        let batch = Batch::of(node, delivery, &source, &page).await?;
+        let emit = Emit {
+            events: batch.events,
+            backlog_max: self.delivery.config.backlog_messages,
+            // The partition rejects the ticks of a rule that was disabled since.
+            is_current: false,
+        };
+        let results = match self
+            .delivery
+            .emit(&source, self.partition, (emit, batch.bodies), false)
+            .await
+        {
+            Ok(results) => results,
+            Err(PublishError::Call(error)) => return Err(error.into()),
+            Err(PublishError::Outdated | PublishError::BacklogFull(_)) => {
+                return Err(Stall::Outdated);
+            }
+        };
+        if results
+            .iter()
+            .all(|result| matches!(result, Err(EmitError::Stale | EmitError::Early)))
+        {
+            return Err(Stall::Outdated);
+        }
+        let mut errors = results.into_iter().filter_map(Result::err);
+        let full = errors.find(|error| matches!(error, EmitError::BacklogFull(_)));
+        let pause = node.pace_copies(source.tenant, batch.copies);
+        let reason = batch
+            .postponement
+            .or_else(|| full.map(|error| error.to_string()));
+        Ok(Step::Progress(pause.unwrap_or(PAUSE_MAX), reason))
+    }
+}

@@ -1,0 +1,149 @@
+//! Takes the steps of one replay in one partition, at its rate.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_cluster::extension::{Job, JobLimits, Step};
+use hikyaku_metadata::{GroupKey, QueueRecord, TenantId};
+use hikyaku_queue::{ReplayOrder, ReplayStep, Report};
+use tokio::time::{Instant, timeout};
+
+use super::items;
+use super::parties::Parties;
+use crate::{Delivery, RunningReplay};
+
+/// The steps per second of a replay with a rate, unless that is very low or high.
+const STEPS_PER_SECOND: u32 = 10;
+
+/// How often a rate is divided again among the partitions that still have messages, and how long these may take to respond.
+const SHARE_INTERVAL: Duration = Duration::from_secs(1);
+const SHARE_LIMIT: Duration = Duration::from_millis(100);
+
+/// Runs until the replay has ended, or another node leads its partition.
+#[derive(Clone)]
+pub(super) struct ReplayJob {
+    delivery: Arc<Delivery>,
+    replay: RunningReplay,
+    /// The most messages that its rate allows in a step.
+    page_max: usize,
+    /// The partitions that share the rate, and when they are counted again.
+    partitions: u32,
+    share_at: Instant,
+    step_began: Instant,
+}
+
+impl Job for ReplayJob {
+    const NAME: &'static str = "replay";
+    const LIMITS: JobLimits = JobLimits {
+        items: 500,
+        contended_items: 128,
+        item_bytes: 2 << 10,
+        tenant_steps: 2,
+        stall_pauses: (Duration::from_millis(100), Duration::from_secs(1)),
+    };
+
+    fn group(&self) -> GroupKey {
+        GroupKey::Partition(self.replay.partition)
+    }
+
+    fn tenant(&self) -> Option<TenantId> {
+        Some(Parties::of(&self.delivery.node, self.replay)?.requester)
+    }
+
+    async fn prepare(&mut self, items_max: usize) -> Option<usize> {
+        self.step_began = Instant::now();
+        Some(items_max.min(self.page_max))
+    }
+
+    async fn step(&mut self, items: usize) -> Step {
+        self.copy_page(items).await.unwrap_or(Step::Done)
+    }
+
+    async fn report(&self, reason: String) {
+        self.set_last_error(format!("delayed: {reason}")).await;
+    }
+}
+
+impl ReplayJob {
+    pub fn new(delivery: &Arc<Delivery>, replay: RunningReplay) -> Self {
+        Self {
+            delivery: Arc::clone(delivery),
+            replay,
+            // The rate is unknown until the first page is read.
+            page_max: 1,
+            partitions: 1,
+            share_at: Instant::now(),
+            step_began: Instant::now(),
+        }
+    }
+
+    /// `None` once this node has no more steps to take. A rejected step has no reason to report: usually earlier copies
+    /// still wait, for which the relay records one.
+    async fn copy_page(&mut self, page_max: usize) -> Option<Step> {
+        let (node, delivery, replay) = (&*self.delivery.node, &*self.delivery, self.replay);
+        let held = |reason: &str| Some(Step::Stalled(Some(reason.to_owned())));
+        let parties = Parties::of(node, replay)?;
+        let empty = delivery.read_history(replay, 0).await?;
+        if parties.is_overdue(&empty) {
+            let failure = ReplayStep {
+                has_failed: true,
+                ..empty.step
+            };
+            if !delivery.step_replay(replay, failure).await {
+                return Some(Step::Stalled(None));
+            }
+            let error = "the replay kept the archive too long beyond its retention period";
+            self.set_last_error(error.to_owned()).await;
+            return None;
+        }
+        if parties.has_suspended(node) {
+            return held("a tenant of the replay is suspended");
+        }
+        let page = delivery.read_history(replay, page_max).await?;
+        if page.messages.is_empty() && !page.step.is_last {
+            return held("a message or its encryption key cannot be read");
+        }
+        let order = page.order;
+        let Some(step) = items::step(node, delivery, &parties, page).await else {
+            return Some(Step::Stalled(None));
+        };
+        let copies = step.items.len() as u32;
+        if !delivery.step_replay(replay, step).await {
+            return Some(Step::Stalled(None));
+        }
+        Some(Step::Progress(
+            self.pace(&parties.source, &order, copies).await,
+            None,
+        ))
+    }
+
+    /// Returns the pause that keeps these copies to the replay's rate, and sizes the next page.
+    async fn pace(&mut self, source: &QueueRecord, order: &ReplayOrder, copies: u32) -> Duration {
+        let Some(rate) = order.rate else {
+            self.page_max = usize::MAX;
+            return Duration::ZERO;
+        };
+        if self.step_began >= self.share_at {
+            self.share_at = self.step_began + SHARE_INTERVAL;
+            let status = self.delivery.replay_status(source, order);
+            self.partitions = match timeout(SHARE_LIMIT, status).await {
+                Ok(Ok(status)) => status.running_partitions.max(1),
+                Ok(Err(_)) | Err(_) => source.descriptor.visited().count().max(1) as u32,
+            };
+        }
+        self.page_max = (rate / self.partitions / STEPS_PER_SECOND).max(1) as usize;
+        let length = Duration::from_secs(1) * copies * self.partitions / rate.max(1);
+        length.saturating_sub(self.step_began.elapsed())
+    }
+
+    /// Records the last error of the replay or its subscription.
+    async fn set_last_error(&self, error: String) {
+        let report = Report {
+            error: Some(error),
+            ..Report::new(self.replay.id)
+        };
+        if let Some(source) = self.delivery.node.catalogue().get(self.replay.source) {
+            self.delivery.report_deliveries(&source, report).await.ok();
+        }
+    }
+}
