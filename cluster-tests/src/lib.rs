@@ -10,5 +10,6 @@ pub mod operator;
 pub mod owner_calls;
 pub mod process;
 pub mod replay;
+pub mod requests;
 pub mod web_identity;
 pub mod workload;

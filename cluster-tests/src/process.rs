@@ -8,21 +8,26 @@
 mod nodes;
 
 use std::collections::BTreeMap;
-use std::env;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, ExitStatus};
-use std::sync::OnceLock;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
+use std::{env, fs, io};
 
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::Connection;
 use hikyaku_chaos::ports::reserve_address;
+use hikyaku_chaos::workload::Dial;
+use hikyaku_proto::admin::admin_client::AdminClient;
 use hikyaku_test_support::process::{Log, Process};
 use hikyaku_test_support::wait::{Wait, retry_unless};
 use rustix::process::Signal;
 use tempfile::TempDir;
 use tokio::net::TcpStream;
+use tokio::sync::watch;
+use tonic::transport::Channel;
 
 /// A start replays the log: a debug build with a long one on a busy machine needs a while.
 const START: Wait = Wait::for_secs(60).every_ms(50);
@@ -154,6 +159,31 @@ impl Server {
     /// Everything it wrote: its data, unless that is elsewhere, and its logs.
     pub fn folder(&self) -> &Path {
         self.folder.path()
+    }
+
+    /// The file with its sealing keys, which is outside its data directory.
+    pub fn sealing_key_file(&self) -> PathBuf {
+        self.folder().join("sealing.key")
+    }
+
+    /// Writes the sealing keys with these numbers to that file. A number gives the same key on every server.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn write_sealing_keys(&self, numbers: &[u8]) -> io::Result<()> {
+        let key = |number| format!("{number:02x}23456789abcdef").repeat(8);
+        let lines: Vec<_> = numbers.iter().map(key).collect();
+        fs::write(self.sealing_key_file(), lines.join("\n"))
+    }
+
+    /// Gives it sealing key 1 for the starts to come.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn use_sealing_key(&mut self) -> io::Result<()> {
+        let file = self.sealing_key_file().display().to_string();
+        self.argue(&["--auth-sealing-key-file", &file]);
+        self.write_sealing_keys(&[1])
     }
 
     /// Has its data elsewhere, from its first start on.
@@ -297,6 +327,15 @@ impl Server {
         connect(self.address()).await
     }
 
+    /// Connects to the gRPC service of its admin port.
+    ///
+    /// # Errors
+    /// When it does not listen.
+    pub async fn admin_client(&self) -> anyhow::Result<AdminClient<Channel>> {
+        let endpoint = Channel::from_shared(format!("http://{}", self.admin()))?;
+        Ok(AdminClient::new(endpoint.connect().await?))
+    }
+
     fn log_file(&self) -> Log {
         Log(self.folder.path().join(format!("log.{}", self.starts)))
     }
@@ -309,6 +348,36 @@ impl Server {
     /// The last lines of the last start's log.
     pub fn log_tail(&self) -> String {
         self.log_file().tail()
+    }
+}
+
+/// Dials servers in turn. Clones share the addresses.
+#[derive(Debug, Clone)]
+pub struct Dialer {
+    addresses: watch::Sender<Vec<SocketAddr>>,
+    next: Arc<AtomicUsize>,
+}
+
+impl Dialer {
+    /// Begins with the first address.
+    pub fn new(addresses: Vec<SocketAddr>) -> Self {
+        Self {
+            addresses: watch::Sender::new(addresses),
+            next: Arc::default(),
+        }
+    }
+
+    /// Replaces the addresses, as after a restart.
+    pub fn set(&self, addresses: Vec<SocketAddr>) {
+        self.addresses.send_replace(addresses);
+    }
+}
+
+impl Dial for Dialer {
+    async fn dial(&self) -> anyhow::Result<Connection> {
+        let addresses = self.addresses.borrow().clone();
+        let next = self.next.fetch_add(1, Ordering::Relaxed);
+        connect(addresses[next % addresses.len()]).await
     }
 }
 

@@ -1,7 +1,5 @@
 //! The audit log of a real cluster, from requests on both ports to `ListAudit`.
 
-use std::fs;
-
 use anyhow::Context;
 use aws_sdk_sqs::config::Credentials;
 use aws_sdk_sqs::config::retry::RetryConfig;
@@ -25,9 +23,8 @@ struct Admin {
 
 impl Admin {
     async fn connect(server: &Server, token: Option<&Value>) -> anyhow::Result<Self> {
-        let endpoint = Channel::from_shared(format!("http://{}", server.admin()))?;
         Ok(Self {
-            client: AdminClient::new(endpoint.connect().await?),
+            client: server.admin_client().await?,
             token: token.map(|it| text(&it["secret"]).to_owned()),
         })
     }
@@ -85,14 +82,10 @@ fn outcomes(records: &[Value]) -> Vec<String> {
 }
 
 /// A node and a router that require created keys, with the tenant `acme`.
-async fn start(folder: &tempfile::TempDir) -> anyhow::Result<(Vec<Server>, Admin)> {
-    let sealing_key = folder.path().join("sealing");
-    fs::write(&sealing_key, "0123456789abcdef".repeat(8))?;
+async fn start() -> anyhow::Result<(Vec<Server>, Admin)> {
     let mut servers = Server::partitioned_cluster(1, 2)?;
     servers.push(Server::routing(&servers)?);
-    for server in &mut servers {
-        server.require_keys(&sealing_key)?;
-    }
+    servers.iter_mut().try_for_each(Server::require_keys)?;
     Server::restart_all(&mut servers).await?;
     for server in &servers {
         let mut admin = Admin::connect(server, None).await?;
@@ -106,8 +99,7 @@ async fn start(folder: &tempfile::TempDir) -> anyhow::Result<(Vec<Server>, Admin
 
 #[tokio::test(crate = "seeded")]
 async fn changes_on_both_ports_are_recorded_without_bodies_or_secrets() -> anyhow::Result<()> {
-    let folder = tempfile::tempdir()?;
-    let (mut servers, mut admin) = start(&folder).await?;
+    let (mut servers, mut admin) = start().await?;
     let new_key = json!({ "tenant": "acme", "key": {} });
     let key = admin.call("CreateKey", new_key).await?;
     let (id, secret) = (text(&key["id"]), text(&key["secret"]));
@@ -180,8 +172,7 @@ async fn changes_on_both_ports_are_recorded_without_bodies_or_secrets() -> anyho
 
 #[tokio::test(crate = "seeded")]
 async fn a_tenant_token_sees_nothing_of_other_tenants() -> anyhow::Result<()> {
-    let folder = tempfile::tempdir()?;
-    let (servers, mut admin) = start(&folder).await?;
+    let (servers, mut admin) = start().await?;
     admin
         .call("CreateTenant", json!({ "name": "other" }))
         .await?;

@@ -14,6 +14,7 @@ mod listing;
 mod model;
 pub mod node;
 mod order;
+mod port;
 mod revocations;
 mod schedules;
 mod selection;

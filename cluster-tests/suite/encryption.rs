@@ -1,32 +1,26 @@
 //! Encryption at rest under a sealing key: what volumes hold, rotation, a missing key, and erasure.
 
 use std::fs;
-use std::path::{Path, PathBuf};
-use std::time::Duration;
+use std::path::Path;
 
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::{Incoming, Wanted};
-use hikyaku_client::query::Form;
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_cluster_tests::requests::{allow_everybody, queue_arn, queue_url, subscription};
 use hikyaku_test_support::wait::{Wait, retry_unless};
-use serde_json::{Value, json};
+use serde_json::json;
 use sha2::{Digest, Sha256};
-use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::TcpListener;
-use tokio::time::timeout;
 
-use crate::backup::node::Node;
+use crate::backup::node::{Node, text};
+use crate::webhook::Webhook;
 
 const MARKER: &str = "planted-marker";
-const DEADLINE: Duration = Duration::from_secs(120);
-const WAIT: Wait = Wait::for_secs(DEADLINE.as_secs());
+const WAIT: Wait = Wait::for_secs(120);
 
 /// Starts a node that accepts any credentials, with its key file outside the volume.
 async fn start(arguments: &[&str]) -> anyhow::Result<Node> {
     let mut server = Server::alone(arguments)?;
-    let key_file = key_file(&server);
-    write_keys(&key_file, &[1])?;
-    server.argue(&["--auth-sealing-key-file", &key_file.display().to_string()]);
+    server.use_sealing_key()?;
     server.argue(&["--tls-reload-ms", "100"]);
     server.argue(&["--topics-allowed-networks", "127.0.0.0/8"]);
     server.restart().await?;
@@ -34,12 +28,6 @@ async fn start(arguments: &[&str]) -> anyhow::Result<Node> {
 }
 
 impl Node {
-    async fn restart_with(&mut self, keys: &[u8]) -> anyhow::Result<()> {
-        self.server.kill()?;
-        write_keys(&key_file(&self.server), keys)?;
-        self.server.restart().await
-    }
-
     /// Repeats a command until its output has this text.
     async fn wait_for(&self, line: &str, text: &str) -> anyhow::Result<()> {
         WAIT.poll(async || {
@@ -60,7 +48,7 @@ impl Node {
             .server
             .connect()
             .await?
-            .receive(&url(queue), wanted)
+            .receive(&queue_url(queue), wanted)
             .await?;
         received
             .into_iter()
@@ -77,27 +65,6 @@ impl Node {
     }
 }
 
-fn url(queue: &str) -> String {
-    format!("http://localhost/000000000000/{queue}")
-}
-
-pub fn key_file(server: &Server) -> PathBuf {
-    server.folder().join("sealing.key")
-}
-
-pub fn write_keys(file: &Path, keys: &[u8]) -> anyhow::Result<()> {
-    let line = |first: &u8| {
-        (*first..first + 64)
-            .map(|it| format!("{it:02x}"))
-            .collect::<Vec<_>>()
-            .concat()
-    };
-    Ok(fs::write(
-        file,
-        keys.iter().map(line).collect::<Vec<_>>().join("\n"),
-    )?)
-}
-
 fn contains(path: &Path, text: &[u8]) -> anyhow::Result<bool> {
     if !path.is_dir() {
         // `str::contains` is fast even in a debug build.
@@ -109,23 +76,6 @@ fn contains(path: &Path, text: &[u8]) -> anyhow::Result<bool> {
         }
     }
     Ok(false)
-}
-
-/// Responds to the next request of a subscription with this status, and returns its JSON.
-pub async fn serve(endpoint: &TcpListener, status: u16) -> anyhow::Result<Value> {
-    let mut stream = BufReader::new(timeout(DEADLINE, endpoint.accept()).await??.0);
-    let (mut line, mut length) = (String::new(), 0);
-    while stream.read_line(&mut line).await? > 2 {
-        if let Some(value) = line.to_lowercase().strip_prefix("content-length:") {
-            length = value.trim().parse()?;
-        }
-        line.clear();
-    }
-    let mut body = vec![0; length];
-    stream.read_exact(&mut body).await?;
-    let response = format!("HTTP/1.1 {status} X\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
-    stream.write_all(response.as_bytes()).await?;
-    Ok(serde_json::from_slice(&body)?)
 }
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
@@ -157,7 +107,7 @@ async fn no_path_of_a_message_leaves_its_text_in_the_volume() -> anyhow::Result<
         node.server.connect().await?,
     );
     connection
-        .change_visibility(&url("jobs"), &handle, 0)
+        .change_visibility(&queue_url("jobs"), &handle, 0)
         .await?;
     node.run("receive jobs").await?;
     node.run("queue replay jobs --from start --to copies")
@@ -171,23 +121,16 @@ async fn no_path_of_a_message_leaves_its_text_in_the_volume() -> anyhow::Result<
         "the second is a duplicate"
     );
 
-    let endpoint = TcpListener::bind("127.0.0.1:0").await?;
+    let endpoint = Webhook::bind().await?;
     node.run("topic create news").await?;
     node.run("topic subscribe news subscriber").await?;
-    let address = endpoint.local_addr()?;
-    node.run(&format!(
-        "topic subscribe news http://{address}/ DeadLetterQueue=undelivered"
-    ))
-    .await?;
-    let confirmation = serve(&endpoint, 200).await?;
-    let field = |name: &str| confirmation[name].as_str().context("a confirmation has it");
-    let confirm = Form::new("ConfirmSubscription")
-        .with("TopicArn", field("TopicArn")?)
-        .with("Token", field("Token")?);
-    connection.query(confirm).await?;
+    let url = &endpoint.url;
+    let subscribe = format!("topic subscribe news {url} DeadLetterQueue=undelivered");
+    node.run(&subscribe).await?;
+    endpoint.confirm(&node.server).await?;
     node.run(&format!("publish news {MARKER} --subject {MARKER}"))
         .await?;
-    ensure!(serve(&endpoint, 404).await?["Message"] == MARKER);
+    ensure!(endpoint.respond(404).await?["Message"] == MARKER);
 
     node.run(r#"bus put-rule default all EventPattern={"source":["a"]}"#)
         .await?;
@@ -260,9 +203,9 @@ async fn a_cluster_opts_in_and_a_missing_key_raises_no_receive_count() -> anyhow
         .await?;
     let (mut connection, input) = (
         node.server.connect().await?,
-        json!({ "QueueUrl": url("jobs") }),
+        json!({ "QueueUrl": queue_url("jobs") }),
     );
-    let send = json!({ "QueueUrl": url("jobs"), "MessageBody": MARKER });
+    let send = json!({ "QueueUrl": queue_url("jobs"), "MessageBody": MARKER });
     for (action, input) in [("ReceiveMessage", &input), ("SendMessage", &send)] {
         let error = format!("{:?}", connection.call(action, input).await);
         ensure!(
@@ -271,7 +214,7 @@ async fn a_cluster_opts_in_and_a_missing_key_raises_no_receive_count() -> anyhow
         );
     }
 
-    write_keys(&key_file(&node.server), &[2, 1])?;
+    node.server.write_sealing_keys(&[2, 1])?;
     node.wait_for("cluster status", "code: 0").await?;
     for expected in ["earlier-text", MARKER] {
         let message = node.receive("jobs").await?;
@@ -286,7 +229,6 @@ async fn a_cluster_opts_in_and_a_missing_key_raises_no_receive_count() -> anyhow
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn a_rotation_erases_a_deleted_tenant_and_keeps_the_others() -> anyhow::Result<()> {
     let mut node = start(&[]).await?;
-    let allow = |action: &str| json!({ "Statement": [{ "Effect": "Allow", "Principal": "*", "Action": action }] });
     node.run("queue create jobs").await?;
     node.run("send jobs first").await?;
     node.run("encryption rotate default").await?;
@@ -294,28 +236,18 @@ async fn a_rotation_erases_a_deleted_tenant_and_keeps_the_others() -> anyhow::Re
     node.run("key create default").await?;
 
     // Both tenants publish to a queue that takes nothing for now.
-    node.run(&format!(
-        "queue create inbox.fifo Policy={}",
-        allow("sqs:SendMessage")
-    ))
-    .await?;
+    let policy = allow_everybody("sqs:SendMessage");
+    let create = format!("queue create inbox.fifo Policy={policy}");
+    node.run(&create).await?;
+    let policy = allow_everybody("sns:Subscribe");
     for tenant in ["leaving", "staying"] {
         node.run(&format!("tenant create {tenant}")).await?;
-        node.run(&format!(
-            "topic create news.fifo Policy={} --tenant {tenant}",
-            allow("sns:Subscribe")
-        ))
-        .await?;
+        let create = format!("topic create news.fifo Policy={policy} --tenant {tenant}");
+        node.run(&create).await?;
         let topic = node
             .run(&format!("topic show news.fifo --tenant {tenant}"))
             .await?;
-        let subscribe = Form::new("Subscribe")
-            .with(
-                "TopicArn",
-                topic["Arn"].as_str().context("a topic has an ARN")?,
-            )
-            .with("Protocol", "sqs")
-            .with("Endpoint", "arn:aws:sqs:us-east-1:000000000000:inbox.fifo")
+        let subscribe = subscription(text(&topic, "Arn")?, &queue_arn("inbox.fifo"))
             .with_attributes(&[("RawMessageDelivery", "true")]);
         node.server.connect().await?.query(subscribe).await?;
     }
@@ -338,7 +270,7 @@ async fn a_rotation_erases_a_deleted_tenant_and_keeps_the_others() -> anyhow::Re
     );
     ensure!(erasure["encrypted_since"].is_null(), "{erasure}");
 
-    write_keys(&key_file(&node.server), &[2, 1])?;
+    node.server.write_sealing_keys(&[2, 1])?;
     node.wait_for("encryption reseal", "SIGHUP").await?;
     node.restart_with(&[2, 1]).await?;
     let state = node.run("encryption reseal").await?;

@@ -38,3 +38,4 @@ mod usage;
 mod version;
 mod volume;
 mod web_identity;
+mod webhook;

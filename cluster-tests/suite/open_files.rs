@@ -4,8 +4,8 @@ use std::fs::Permissions;
 use std::os::unix::fs::PermissionsExt;
 
 use anyhow::Context;
-use hikyaku_client::query::Form;
 use hikyaku_cluster_tests::process::{Server, binary};
+use hikyaku_cluster_tests::requests::subscription;
 use hikyaku_test_support::wait::Wait;
 use tokio::net::TcpListener;
 
@@ -48,11 +48,7 @@ async fn hanging_endpoints_leave_descriptors_for_storage_and_clients() -> anyhow
         .await?;
     for number in 0..OPEN_FILES {
         let url = format!("http://{}/{number}", endpoint.local_addr()?);
-        let subscribe = Form::new("Subscribe")
-            .with("TopicArn", topic.as_str())
-            .with("Protocol", "http")
-            .with("Endpoint", url.as_str());
-        connection.query(subscribe).await?;
+        connection.query(subscription(&topic, &url)).await?;
         let open = std::fs::read_dir(format!("/proc/{}/fd", server.pid()))?.count();
         assert!(open < OPEN_FILES / 2, "{open} files are open");
     }

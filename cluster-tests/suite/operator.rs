@@ -3,22 +3,20 @@
 use std::fs;
 use std::net::SocketAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::Context;
-use hikyaku_chaos::client::Connection;
 use hikyaku_chaos::history::lines;
 use hikyaku_chaos::history_checker::Rule;
 use hikyaku_chaos::recorder::{Recorder, Target};
-use hikyaku_chaos::workload::{Consumption, Dial};
+use hikyaku_chaos::workload::Consumption;
 use hikyaku_cluster_tests::assertions::{assert_exercised, assert_kept};
 use hikyaku_cluster_tests::operator::{Answer, admins, operate};
-use hikyaku_cluster_tests::process::{self, Server};
+use hikyaku_cluster_tests::process::{Dialer, Server};
 use hikyaku_cluster_tests::workload::{Client, Production, Progress};
 use hikyaku_test_support::wait::{Wait, retry, retry_unless};
 use serde_json::Value;
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::sleep;
 
@@ -41,21 +39,6 @@ const EXERCISED: [Rule; 6] = [
     Rule::Counts,
 ];
 
-/// Dials the nodes that are there, in turn.
-#[derive(Debug, Clone)]
-struct Dialer {
-    nodes: watch::Receiver<Vec<SocketAddr>>,
-    next: Arc<AtomicUsize>,
-}
-
-impl Dial for Dialer {
-    async fn dial(&self) -> anyhow::Result<Connection> {
-        let nodes = self.nodes.borrow().clone();
-        let next = self.next.fetch_add(1, Ordering::Relaxed);
-        process::connect(nodes[next % nodes.len()]).await
-    }
-}
-
 /// Producers and consumers of one FIFO queue that go on until they are stopped.
 struct Load {
     dialer: Dialer,
@@ -67,22 +50,15 @@ struct Load {
 }
 
 impl Load {
-    async fn start(nodes: &watch::Sender<Vec<SocketAddr>>) -> anyhow::Result<Self> {
-        let first = nodes.borrow()[0];
+    async fn start(servers: &[Server]) -> anyhow::Result<Self> {
+        let mut connection = servers[0].connect().await?;
         let attributes = [("FifoQueue", "true"), ("VisibilityTimeout", "20")];
         // One machine, one wall clock.
         let target = Recorder::new(0)
-            .create_queue(
-                &mut process::connect(first).await?,
-                "load.fifo",
-                &attributes,
-            )
+            .create_queue(&mut connection, "load.fifo", &attributes)
             .await?;
         let mut load = Self {
-            dialer: Dialer {
-                nodes: nodes.subscribe(),
-                next: Arc::default(),
-            },
+            dialer: Dialer::new(addresses(servers)),
             target,
             progress: Arc::default(),
             done: Arc::default(),
@@ -168,14 +144,13 @@ async fn settled(nodes: &[SocketAddr], count: usize) -> anyhow::Result<()> {
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_grows_and_shrinks_under_load() -> anyhow::Result<()> {
     let mut servers = Server::start_cluster(3).await?;
-    let nodes = watch::Sender::new(addresses(&servers));
-    let load = Load::start(&nodes).await?;
+    let load = Load::start(&servers).await?;
 
     for _ in 0..2 {
         let joining = Server::start_joining(&servers).await?;
         servers.push(joining);
     }
-    nodes.send_replace(addresses(&servers));
+    load.dialer.set(addresses(&servers));
     settled(&admins(&servers), 5).await?;
 
     let mut gone = Vec::new();
@@ -210,7 +185,7 @@ async fn a_cluster_grows_and_shrinks_under_load() -> anyhow::Result<()> {
         assert_eq!(answer["state"], "decommissioned");
         assert_eq!(answer["replicas"], 0);
         assert!(!server.ended().await?.success(), "it ends, and says why");
-        nodes.send_replace(addresses(&servers));
+        load.dialer.set(addresses(&servers));
         gone.push(server);
     }
     settled(&admins(&servers), 3).await?;

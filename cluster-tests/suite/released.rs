@@ -13,10 +13,13 @@ use anyhow::ensure;
 use hikyaku_chaos::client::{Connection, Wanted};
 use hikyaku_cluster_tests::operator::{operate, run};
 use hikyaku_cluster_tests::process::Server;
+use serde_json::json;
 use sha2::{Digest, Sha256};
 
+use curl::curl;
 use queue_url::url;
 
+mod curl;
 mod dead_letter_order;
 mod events;
 mod flow_control;
@@ -372,24 +375,9 @@ async fn a_key_is_disabled_before_its_policy_is_removed() -> anyhow::Result<()> 
     waiting::healthy_at(&servers[0], 5).await?;
     let key = fs::read_to_string(servers[0].folder().join("cluster/key"))?;
     let (key, admin) = (key.trim(), servers[0].admin());
-    let mut curl = Command::new("curl");
-    curl.args([
-        "-sS",
-        "-m",
-        "120",
-        "--noproxy",
-        "*",
-        "-X",
-        "PATCH",
-        "-H",
-        "Content-Type: application/json",
-    ]);
-    curl.args([
-        "-d",
-        r#"{"state":"disabled","policy":null}"#,
-        &format!("http://{admin}/v1/keys/{key}"),
-    ]);
-    let response = String::from_utf8(curl.output()?.stdout)?;
+    let changes = json!({ "state": "disabled", "policy": null });
+    let mut request = curl(&servers[0], "PATCH", &format!("/v1/keys/{key}"), &changes);
+    let response = String::from_utf8(request.output()?.stdout)?;
     ensure!(response.contains("cluster finalize"), "{response}");
     let shown = operate(&[admin], &["key", "show", key]).await?.well()?;
     ensure!(shown["state"] == "disabled", "{shown}");

@@ -5,12 +5,10 @@ use hikyaku_cluster_tests::operator::{Answer, run, try_run};
 use hikyaku_cluster_tests::process::Server;
 use hikyaku_test_support::wait::{Wait, retry_unless};
 
-use crate::encryption::{key_file, write_keys};
-
 const WAIT: Wait = Wait::for_secs(90);
 
 async fn switch_key(server: &mut Server) -> anyhow::Result<()> {
-    write_keys(&key_file(server), &[2, 1])?;
+    server.write_sealing_keys(&[2, 1])?;
     server.terminate().await?;
     server.restart().await
 }
@@ -19,11 +17,7 @@ async fn switch_key(server: &mut Server) -> anyhow::Result<()> {
 async fn a_reseal_changes_nothing_until_every_node_and_router_has_switched() -> anyhow::Result<()> {
     let mut servers = Server::partitioned_cluster(3, 1)?;
     servers.push(Server::routing(&servers)?);
-    for server in &mut servers {
-        let file = key_file(server);
-        write_keys(&file, &[1])?;
-        server.argue(&["--auth-sealing-key-file", &file.display().to_string()]);
-    }
+    servers.iter_mut().try_for_each(Server::use_sealing_key)?;
     Server::restart_all(&mut servers).await?;
     for line in ["queue create jobs", "send jobs text", "key create default"] {
         run(&servers[0], line).await?;

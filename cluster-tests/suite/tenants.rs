@@ -1,7 +1,7 @@
 //! Tenants and access keys, from an operator's command to what a client is answered by each node.
 
 use std::fs;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context, ensure};
 use aws_sdk_sqs::Client;
@@ -11,7 +11,8 @@ use aws_sdk_sqs::error::ProvideErrorMetadata;
 use hikyaku_cluster_tests::operator::{Answer, admins, operate};
 use hikyaku_cluster_tests::process::Server;
 use hikyaku_test_support::wait::{Wait, retry_unless};
-use tempfile::TempDir;
+
+use crate::architecture::walk;
 
 /// For what a second is promised, on a machine that does other things as well.
 const WAIT: Wait = Wait::for_secs(120).every_ms(50);
@@ -21,7 +22,6 @@ const REFUSED: Option<&str> = Some("InvalidClientTokenId");
 /// Three nodes and a router that accept only keys that an operator created.
 struct Cluster {
     servers: Vec<Server>,
-    _keys: TempDir,
 }
 
 /// A tenant's key.
@@ -33,26 +33,11 @@ struct Key {
 
 impl Cluster {
     async fn start() -> anyhow::Result<Self> {
-        let keys = tempfile::tempdir()?;
-        let file = keys.path().join("sealing");
-        let digits: String = (0..64).map(|byte| format!("{byte:02x}")).collect();
-        fs::write(&file, digits)?;
         let mut servers = Server::cluster(3)?;
         servers.push(Server::routing(&servers)?);
-        for server in &mut servers {
-            server.require_keys(&file)?;
-        }
-        let mut cluster = Self {
-            servers,
-            _keys: keys,
-        };
-        cluster.restart().await?;
-        Ok(cluster)
-    }
-
-    async fn restart(&mut self) -> anyhow::Result<()> {
-        Server::restart_all(&mut self.servers).await?;
-        Ok(())
+        servers.iter_mut().try_for_each(Server::require_keys)?;
+        Server::restart_all(&mut servers).await?;
+        Ok(Self { servers })
     }
 
     async fn operate(&self, arguments: &[&str]) -> anyhow::Result<Answer> {
@@ -154,21 +139,11 @@ async fn restrictions_of_a_key_change_at_run_time() -> anyhow::Result<()> {
     update(&["--no-expiry"], None).await
 }
 
-fn files_in(folder: &Path, found: &mut Vec<PathBuf>) -> anyhow::Result<()> {
-    for entry in fs::read_dir(folder)? {
-        let path = entry?.path();
-        match path.is_dir() {
-            true => files_in(&path, found)?,
-            false => found.push(path),
-        }
-    }
-    Ok(())
-}
-
 /// Whether any of these texts is in a file of the server.
 fn leaked(server: &Server, texts: &[&str]) -> anyhow::Result<Option<PathBuf>> {
     let mut files = Vec::new();
-    files_in(server.folder(), &mut files)?;
+    walk(server.folder(), &mut |file| files.push(file.to_owned()));
+    files.retain(|file| *file != server.sealing_key_file());
     ensure!(!files.is_empty(), "a server writes something");
     for file in files {
         let mut bytes = fs::read(&file)?;
@@ -233,13 +208,11 @@ async fn keys_come_and_go_at_every_node_and_router() -> anyhow::Result<()> {
         server.terminate().await?;
     }
     for server in &cluster.servers {
-        let leaked = leaked(
-            server,
-            &[&key.secret, &other.secret, "000102030405060708090a"],
-        )?;
+        let sealing_key = fs::read_to_string(server.sealing_key_file())?;
+        let leaked = leaked(server, &[&key.secret, &other.secret, &sealing_key[..22]])?;
         ensure!(leaked.is_none(), "a secret is in {leaked:?}");
     }
-    cluster.restart().await?;
+    Server::restart_all(&mut cluster.servers).await?;
     cluster.until_all(&key, None).await?;
     cluster.until_all(&other, REFUSED).await?;
     let keys = cluster.operate(&["key", "list"]).await?.well()?;

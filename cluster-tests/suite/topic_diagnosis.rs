@@ -1,13 +1,12 @@
 //! What the CLI says about subscriptions that only SNS requests can make or confirm.
 
 use anyhow::{Context, ensure};
-use hikyaku_client::query::Form;
 use hikyaku_cluster_tests::operator::{run, try_run};
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_cluster_tests::requests::{allow_everybody, subscription};
 use hikyaku_test_support::wait::{Wait, retry_unless};
-use tokio::net::TcpListener;
 
-use crate::encryption::serve;
+use crate::webhook::Webhook;
 
 const WAIT: Wait = Wait::for_secs(60);
 
@@ -16,18 +15,11 @@ async fn another_tenants_subscription_is_named_and_left_unchanged() -> anyhow::R
     const QUEUE: &str = "arn:aws:sqs:us-east-1:000000000000:inbox";
     let mut server = Server::alone(&[])?;
     server.restart().await?;
-    let policy =
-        r#"Policy={"Statement":[{"Effect":"Allow","Principal":"*","Action":"sns:Subscribe"}]}"#;
+    let policy = allow_everybody("sns:Subscribe");
     run(&server, "tenant create acme").await?;
-    let topic = run(
-        &server,
-        &format!("topic create news {policy} --tenant acme"),
-    )
-    .await?;
-    let subscribe = Form::new("Subscribe")
-        .with("TopicArn", topic["Arn"].as_str().context("an ARN")?)
-        .with("Protocol", "sqs")
-        .with("Endpoint", QUEUE);
+    let create = format!("topic create news Policy={policy} --tenant acme");
+    let topic = run(&server, &create).await?;
+    let subscribe = subscription(topic["Arn"].as_str().context("an ARN")?, QUEUE);
     server.connect().await?.query(subscribe).await?;
 
     let file = server.folder().join("queues.toml");
@@ -81,23 +73,19 @@ async fn a_full_buffer_hides_no_error_of_its_endpoint() -> anyhow::Result<()> {
         "127.0.0.0/8",
     ])?;
     server.restart().await?;
-    let endpoint = TcpListener::bind("127.0.0.1:0").await?;
-    let url = format!("http://{}/", endpoint.local_addr()?);
+    let endpoint = Webhook::bind().await?;
+    let url = &endpoint.url;
     let policy = r#"DeliveryPolicy={"healthyRetryPolicy":{"minDelayTarget":900,"maxDelayTarget":900,"numRetries":3}}"#;
-    let topic = run(&server, "topic create news").await?;
+    run(&server, "topic create news").await?;
     run(
         &server,
         &format!("topic subscribe news {url} RawMessageDelivery=true {policy}"),
     )
     .await?;
-    let confirmation = serve(&endpoint, 200).await?;
-    let confirm = Form::new("ConfirmSubscription")
-        .with("TopicArn", topic["Arn"].as_str().context("an ARN")?)
-        .with("Token", confirmation["Token"].as_str().context("a token")?);
-    server.connect().await?.query(confirm).await?;
+    endpoint.confirm(&server).await?;
     for _ in 0..2 {
         run(&server, "publish news {}").await?;
-        serve(&endpoint, 500).await?;
+        endpoint.respond(500).await?;
     }
     run(&server, "publish news {}").await?;
 

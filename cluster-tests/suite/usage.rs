@@ -236,14 +236,8 @@ async fn tenant(server: &Server, name: &str) -> anyhow::Result<(String, Client)>
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn the_owner_of_a_queue_pays_and_keeps_its_records_after_deletion() -> anyhow::Result<()> {
-    let keys = tempfile::tempdir()?;
-    let file = keys.path().join("sealing");
-    std::fs::write(
-        &file,
-        (0..64).map(|it| format!("{it:02x}")).collect::<String>(),
-    )?;
     let mut server = Server::cluster(1)?.remove(0);
-    server.require_keys(&file)?;
+    server.require_keys()?;
     server.restart().await?;
     usage_when(&server, Counts::is_empty).await?;
     let (owner, owners) = tenant(&server, "owner").await?;

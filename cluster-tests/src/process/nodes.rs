@@ -2,7 +2,6 @@
 
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
-use std::path::Path;
 
 use anyhow::Context;
 use hikyaku_chaos::links::Links;
@@ -133,18 +132,16 @@ impl Server {
         Ok(router)
     }
 
-    /// Accepts, from its next start on, only access keys that operators create, sealed by the key in this file.
+    /// Accepts, from its next start on, only access keys that operators create, sealed by sealing key 1.
     ///
     /// # Errors
     /// When it does not accept all credentials now.
-    pub fn require_keys(&mut self, sealing_key_file: &Path) -> anyhow::Result<()> {
-        let mut arguments = self.arguments.iter_mut();
-        let accepts_any = arguments.find(|it| *it == "--auth-accept-any-credentials");
-        let flag = accepts_any.context("it accepts only some keys already")?;
-        let value = arguments.next().context("a flag has a value")?;
-        *flag = "--auth-sealing-key-file".to_owned();
-        *value = sealing_key_file.display().to_string();
-        Ok(())
+    pub fn require_keys(&mut self) -> anyhow::Result<()> {
+        let mut arguments = self.arguments.iter();
+        let flag = arguments.position(|argument| argument == "--auth-accept-any-credentials");
+        let flag = flag.context("it accepts only some keys already")?;
+        self.arguments.drain(flag..flag + 2);
+        Ok(self.use_sealing_key()?)
     }
 
     /// A node that joins the cluster that `servers` found, started once they are there.

@@ -1,7 +1,7 @@
 //! Fills a cluster with some of everything that a backup holds.
 
 use anyhow::ensure;
-use hikyaku_client::query::Form;
+use hikyaku_cluster_tests::requests::{allow_everybody, queue_arn, subscription};
 use serde_json::json;
 
 use super::node::{Node, WAIT, text};
@@ -51,7 +51,7 @@ async fn receive(node: &Node, queue: &str) -> anyhow::Result<()> {
 
 /// Leaves a dead letter in `dead`, and a redriven message that was received once in `work`.
 async fn fill_dead_letters(node: &Node) -> anyhow::Result<()> {
-    let policy = json!({ "Statement": [{ "Effect": "Allow", "Principal": "*", "Action": "sqs:SendMessage" }] });
+    let policy = allow_everybody("sqs:SendMessage");
     let arn = "arn:aws:sqs:us-east-1:000000000000:dead";
     let redrive = json!({ "deadLetterTargetArn": arn, "maxReceiveCount": 1 });
     node.run_all(&[
@@ -75,14 +75,11 @@ async fn fill_dead_letters(node: &Node) -> anyhow::Result<()> {
 
 /// The owner of the subscriber is at its limit of stored bytes, so the publishes of another tenant wait.
 pub async fn fill_outbox(node: &Node) -> anyhow::Result<()> {
-    let policy = json!({ "Statement": [{ "Effect": "Allow", "Principal": "*", "Action": "sns:Subscribe" }] });
+    let policy = allow_everybody("sns:Subscribe");
     let create = format!("topic create news Policy={policy} --tenant acme");
     let topic = node.run(&create).await?;
-    let subscribe = Form::new("Subscribe")
-        .with("TopicArn", text(&topic, "Arn")?)
-        .with("Protocol", "sqs")
-        .with("Endpoint", "arn:aws:sqs:us-east-1:000000000000:subscriber")
-        .with_attributes(&[
+    let subscribe =
+        subscription(text(&topic, "Arn")?, &queue_arn("subscriber")).with_attributes(&[
             ("FilterPolicy", r#"{"kind":["paid"]}"#),
             ("RawMessageDelivery", "true"),
         ]);

@@ -1,15 +1,12 @@
 //! Publishes that still wait for a queue when it is deleted during a backup.
 
-use hikyaku_backup::{
-    BackupError, Cluster, CreateOptions, Pace, Repository, RestoreOptions, create, restore,
-};
-use hikyaku_client::query::Form;
+use hikyaku_backup::Repository;
+use hikyaku_cluster_tests::requests::{allow_everybody, queue_arn, subscription};
 use hikyaku_proto::admin as wire;
-use hikyaku_proto::admin::admin_client::AdminClient;
 use serde_json::json;
-use tonic::transport::Channel;
 
 use super::node::{Node, WAIT, bodies};
+use super::port::{self, Client, Interceptor};
 
 /// When the backlog of the deleted queue reaches the dead-letter queue.
 #[derive(Clone, Copy, PartialEq)]
@@ -21,40 +18,19 @@ enum Arrival {
 }
 
 /// The admin port of a node. Once a backup has read the outboxes, it deletes the subscribed queue between two requests.
-struct Port<'a> {
+struct Deleting<'a> {
     node: &'a Node,
-    client: AdminClient<Channel>,
     arrival: Arrival,
     first_outboxes: Option<wire::SnapshotPage>,
     is_deleted: bool,
 }
 
-impl<'a> Port<'a> {
-    async fn connect(node: &'a Node, arrival: Arrival) -> anyhow::Result<Self> {
-        let admin = Channel::from_shared(format!("http://{}", node.server.admin()))?;
-        Ok(Self {
-            node,
-            client: AdminClient::new(admin.connect().await?),
-            arrival,
-            first_outboxes: None,
-            is_deleted: false,
-        })
-    }
-}
-
-macro_rules! forward {
-    ($($name:ident($request:ident) -> $response:ident;)+) => {
-        $(async fn $name(&mut self, request: wire::$request) -> Result<wire::$response, BackupError> {
-            Ok(self.client.$name(request).await.expect("responds").into_inner())
-        })+
-    };
-}
-
-impl Cluster for Port<'_> {
+impl Interceptor for Deleting<'_> {
     async fn read_snapshot(
         &mut self,
+        client: &mut Client,
         request: wire::ReadSnapshotRequest,
-    ) -> Result<wire::SnapshotPage, BackupError> {
+    ) -> anyhow::Result<wire::SnapshotPage> {
         if let Some(first) = &self.first_outboxes {
             if request.only_with_outboxes && self.arrival == Arrival::Never {
                 return Ok(first.clone());
@@ -64,24 +40,12 @@ impl Cluster for Port<'_> {
                 delete_subscriber(self.node).await.expect("deleted");
             }
         }
-        let page = self
-            .client
-            .read_snapshot(request)
-            .await
-            .expect("responds")
-            .into_inner();
+        let page = client.read_snapshot(request).await.expect("responds");
+        let page = page.into_inner();
         if request.only_with_outboxes {
             self.first_outboxes.get_or_insert_with(|| page.clone());
         }
         Ok(page)
-    }
-
-    forward! {
-        read_bodies(ReadBodiesRequest) -> StoredBodies;
-        record_backup(RecordBackupRequest) -> RecordBackupResponse;
-        restore_records(RestoreRecordsRequest) -> RestoreRecordsResponse;
-        restore_messages(RestoreMessagesRequest) -> RestoreMessagesResponse;
-        finish_restore(FinishRestoreRequest) -> FinishRestoreResponse;
     }
 }
 
@@ -99,33 +63,23 @@ async fn delete_subscriber(node: &Node) -> anyhow::Result<()> {
 
 /// Leaves three publishes of another tenant waiting for `inbox.fifo`, whose own tenant is full.
 async fn build_backlog(node: &Node) -> anyhow::Result<()> {
-    let allow = |action: &str| json!({ "Statement": [{ "Effect": "Allow", "Principal": "*", "Action": action }] });
+    let [send, subscribe] = ["sqs:SendMessage", "sns:Subscribe"].map(allow_everybody);
     node.run_all(&[
-        &format!(
-            "queue create inbox.fifo Policy={}",
-            allow("sqs:SendMessage")
-        ),
-        &format!("queue create dead.fifo Policy={}", allow("sqs:SendMessage")),
+        &format!("queue create inbox.fifo Policy={send}"),
+        &format!("queue create dead.fifo Policy={send}"),
         "queue create filler",
         "send filler text",
         "tenant create acme --id 111111111111",
-        &format!(
-            "topic create news.fifo Policy={} --tenant acme",
-            allow("sns:Subscribe")
-        ),
+        &format!("topic create news.fifo Policy={subscribe} --tenant acme"),
         "tenant limits default --stored-bytes 1",
     ])
     .await?;
-    let redrive = json!({ "deadLetterTargetArn": "arn:aws:sqs:us-east-1:000000000000:dead.fifo" })
-        .to_string();
-    let subscribe = Form::new("Subscribe")
-        .with("TopicArn", "arn:aws:sns:us-east-1:111111111111:news.fifo")
-        .with("Protocol", "sqs")
-        .with("Endpoint", "arn:aws:sqs:us-east-1:000000000000:inbox.fifo")
-        .with_attributes(&[
-            ("RawMessageDelivery", "true"),
-            ("RedrivePolicy", redrive.as_str()),
-        ]);
+    let redrive = json!({ "deadLetterTargetArn": queue_arn("dead.fifo") }).to_string();
+    let topic = "arn:aws:sns:us-east-1:111111111111:news.fifo";
+    let subscribe = subscription(topic, &queue_arn("inbox.fifo")).with_attributes(&[
+        ("RawMessageDelivery", "true"),
+        ("RedrivePolicy", redrive.as_str()),
+    ]);
     node.server.connect().await?.query(subscribe).await?;
     let send = json!({ "QueueUrl": "http://localhost/000000000000/filler", "MessageBody": "text" });
     WAIT.until("the limit", async || {
@@ -144,27 +98,19 @@ async fn build_backlog(node: &Node) -> anyhow::Result<()> {
 async fn back_up_and_restore(arrival: Arrival) -> anyhow::Result<()> {
     let (node, target) = tokio::try_join!(Node::start(1), Node::start(2))?;
     build_backlog(&node).await?;
-    let mut source = Port::connect(&node, arrival).await?;
+    let deleting = |node| Deleting {
+        node,
+        arrival,
+        first_outboxes: None,
+        is_deleted: false,
+    };
     let repository = Repository::in_memory();
-    let created = create(
-        &repository,
-        &mut source,
-        CreateOptions::default(),
-        &mut Pace::new(None, &mut |_| ()),
-    )
-    .await?;
+    let created = port::create(&node, &repository, deleting(&node)).await?;
     assert_eq!(
         created.warnings.len(),
         usize::from(arrival == Arrival::Never)
     );
-    restore(
-        &repository,
-        &created.backup,
-        &mut Port::connect(&target, arrival).await?,
-        &RestoreOptions::default(),
-        &mut Pace::new(None, &mut |_| ()),
-    )
-    .await?;
+    port::restore(&target, &repository, &created.backup, deleting(&target)).await?;
     assert_eq!(
         bodies(&target.messages("dead.fifo").await?),
         ["a", "b", "c"]

@@ -3,10 +3,11 @@
 use std::path::Path;
 
 use anyhow::ensure;
+use hikyaku_cluster_tests::requests::allow_everybody;
 use serde_json::{Value, json};
 
 use super::contents::{UNDELIVERED, fill_outbox};
-use super::lineage::{NEW_KEY, OLD_KEY, back_up, restart_with};
+use super::lineage::{NEW_KEY, OLD_KEY, back_up};
 use super::node::{Node, bodies, rejected};
 
 async fn encrypting() -> anyhow::Result<Node> {
@@ -18,7 +19,7 @@ async fn encrypting() -> anyhow::Result<Node> {
 /// A topic of `acme` has a backlog for a queue of the default tenant.
 async fn with_foreign_backlog() -> anyhow::Result<Node> {
     let node = encrypting().await?;
-    let policy = json!({ "Statement": [{ "Effect": "Allow", "Principal": "*", "Action": "sqs:SendMessage" }] });
+    let policy = allow_everybody("sqs:SendMessage");
     node.run_all(&[
         "tenant create acme",
         &format!("queue create subscriber Policy={policy}"),
@@ -97,10 +98,10 @@ async fn a_backlog_that_cannot_be_decrypted_stops_a_restore_before_its_first_cha
     let restore = back_up(&source, &location).await? + " --tenant default";
     // The new sealing key then opens the data keys of the subscriber, but not those of the topic's owner.
     resealed.backup(&restore, &location).await?;
-    restart_with(&mut resealed, &[NEW_KEY, OLD_KEY]).await?;
+    resealed.restart_with(&[NEW_KEY, OLD_KEY]).await?;
     resealed.run("encryption reseal").await?;
     back_up(&resealed, &location).await?;
-    restart_with(&mut target, &[NEW_KEY]).await?;
+    target.restart_with(&[NEW_KEY]).await?;
     target.run("encryption enable --yes").await?;
 
     for line in [&format!("{restore} --dry-run"), &restore] {

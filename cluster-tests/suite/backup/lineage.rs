@@ -10,9 +10,9 @@ use super::node::{Node, bodies, rejected, text};
 
 const OPEN: &str = r#"Policy={"Statement":[{"Effect":"Allow","Principal":"*","Action":"sqs:*"}]}"#;
 
-/// Repeated to form sealing keys. Every node starts with the first.
-pub const OLD_KEY: &str = "0123456789abcdef";
-pub const NEW_KEY: &str = "fedcba9876543210";
+/// The numbers of sealing keys. Every node starts with the first.
+pub const OLD_KEY: u8 = 1;
+pub const NEW_KEY: u8 = 2;
 
 async fn three_clusters() -> anyhow::Result<(Node, Node, Node)> {
     tokio::try_join!(Node::start(1), Node::start(1), Node::start(1))
@@ -44,14 +44,6 @@ async fn state(node: &Node, tenant: &str) -> anyhow::Result<Value> {
 async fn has_policy(node: &Node, queue: &str) -> anyhow::Result<bool> {
     let shown = node.run(&format!("queue show {queue}")).await?;
     Ok(!shown["Attributes"]["Policy"].is_null())
-}
-
-pub async fn restart_with(node: &mut Node, sealing_keys: &[&str]) -> anyhow::Result<()> {
-    let lines: Vec<_> = sealing_keys.iter().map(|key| key.repeat(8)).collect();
-    node.server.kill()?;
-    fs::write(node.server.folder().join("sealing.key"), lines.join("\n"))?;
-    node.server.restart().await?;
-    Ok(())
 }
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
@@ -188,9 +180,9 @@ async fn a_backup_opens_with_the_sealing_key_of_a_restored_cluster_and_with_its_
     let restore = back_up(&first, &location).await?;
     second.run("encryption enable --yes").await?;
     second.backup(&restore, &location).await?;
-    restart_with(&mut second, &[NEW_KEY, OLD_KEY]).await?;
+    second.restart_with(&[NEW_KEY, OLD_KEY]).await?;
     second.run("encryption reseal").await?;
-    restart_with(&mut third, &[NEW_KEY]).await?;
+    third.restart_with(&[NEW_KEY]).await?;
     third.run("encryption enable --yes").await?;
 
     let verified = third.try_backup("verify", &location).await?;
@@ -226,7 +218,7 @@ async fn a_second_restore_adds_the_current_key_that_the_first_could_not_decrypt(
     source.run(&format!("key delete {replaced}")).await?;
     back_up(&source, &location).await?;
 
-    restart_with(&mut target, &[NEW_KEY]).await?;
+    target.restart_with(&[NEW_KEY]).await?;
     rejected(
         &target.try_backup(&restore, &location).await?,
         "lacks a key",
@@ -243,7 +235,7 @@ async fn a_second_restore_adds_the_current_key_that_the_first_could_not_decrypt(
     // A backup without the key is no revocation.
     back_up(&target, &location).await?;
 
-    restart_with(&mut target, &[NEW_KEY, OLD_KEY]).await?;
+    target.restart_with(&[NEW_KEY, OLD_KEY]).await?;
     target.backup(&restore, &location).await?;
     assert_eq!(keys(&target).await?, [current.as_str()]);
     target.run(&format!("key delete {current}")).await?;

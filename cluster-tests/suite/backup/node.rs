@@ -1,6 +1,5 @@
 //! A development server, and the commands that these tests run on it.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
@@ -23,9 +22,7 @@ impl Node {
     /// All nodes that start this way have the same sealing key.
     pub async fn start(partitions: u32) -> anyhow::Result<Self> {
         let mut server = Server::alone(&["--cluster-partitions", &partitions.to_string()])?;
-        let key = server.folder().join("sealing.key");
-        fs::write(&key, "0123456789abcdef".repeat(8))?;
-        server.argue(&["--auth-sealing-key-file", &key.display().to_string()]);
+        server.use_sealing_key()?;
         server.argue(&["--topics-allowed-networks", "127.0.0.0/8"]);
         server.restart().await?;
         Self::finalized(server).await
@@ -39,6 +36,13 @@ impl Node {
         };
         WAIT.until("the latest format level", is_finalized).await?;
         Ok(Self { server })
+    }
+
+    /// Kills it, and starts it with the sealing keys that have these numbers.
+    pub async fn restart_with(&mut self, sealing_keys: &[u8]) -> anyhow::Result<()> {
+        self.server.kill()?;
+        self.server.write_sealing_keys(sealing_keys)?;
+        self.server.restart().await
     }
 
     /// The directory for its backups.

@@ -4,34 +4,29 @@ use std::fs;
 
 use anyhow::{Context, Result};
 use hikyaku_client::query::Form;
+use hikyaku_cluster_tests::requests::{allow_everybody, subscription};
 use serde_json::json;
-use tokio::net::TcpListener;
 
 use super::identities::{KEYS, create_issuer};
 use super::lineage::back_up;
 use super::node::{Node, WAIT, text};
 use super::unfinished::interrupt_restore;
-use crate::encryption::serve;
 use crate::web_identity::fixture::{Fixture, send};
+use crate::webhook::Webhook;
 
 async fn subscribe_webhook(node: &Node, topic: &str) -> Result<String> {
-    let endpoint = TcpListener::bind("127.0.0.1:0").await?;
-    let url = format!("http://{}/", endpoint.local_addr()?);
-    node.run(&format!("topic subscribe {topic} {url}")).await?;
-    let confirmation = serve(&endpoint, 200).await?;
-    let confirm = Form::new("ConfirmSubscription")
-        .with("TopicArn", text(&confirmation, "TopicArn")?)
-        .with("Token", text(&confirmation, "Token")?);
-    node.server.connect().await?.query(confirm).await?;
-    Ok(url)
+    let endpoint = Webhook::bind().await?;
+    let subscribe = format!("topic subscribe {topic} {}", endpoint.url);
+    node.run(&subscribe).await?;
+    endpoint.confirm(&node.server).await?;
+    Ok(endpoint.url)
 }
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn removed_tokens_and_recipients_stay_removed_and_are_reported() -> Result<()> {
     let (source, target) = tokio::try_join!(Node::start(1), Node::start(1))?;
     let location = source.location();
-    let open =
-        r#"Policy={"Statement":[{"Effect":"Allow","Principal":"*","Action":"sns:Subscribe"}]}"#;
+    let policy = allow_everybody("sns:Subscribe");
     let inbox = "arn:aws:sqs:us-east-1:000000000000:inbox";
     source
         .run_all(&[
@@ -39,15 +34,12 @@ async fn removed_tokens_and_recipients_stay_removed_and_are_reported() -> Result
             "token create operator --role admin",
             "queue create inbox",
             "topic create own",
-            &format!("topic create news {open} --tenant acme"),
+            &format!("topic create news Policy={policy} --tenant acme"),
             r#"bus put-rule default all EventPattern={"source":["a"]} --tenant acme"#,
             &format!("bus put-target default all inbox Target={inbox} --tenant acme"),
         ])
         .await?;
-    let subscribe = Form::new("Subscribe")
-        .with("TopicArn", "arn:aws:sns:us-east-1:111111111111:news")
-        .with("Protocol", "sqs")
-        .with("Endpoint", inbox);
+    let subscribe = subscription("arn:aws:sns:us-east-1:111111111111:news", inbox);
     source.server.connect().await?.query(subscribe).await?;
     let webhook = subscribe_webhook(&source, "own").await?;
     let restore = back_up(&source, &location).await?;

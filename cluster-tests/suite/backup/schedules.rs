@@ -1,58 +1,35 @@
 //! Schedules, event buses and rules in backups.
 
-use anyhow::{anyhow, ensure};
-use hikyaku_backup::{BackupError, Cluster, CreateOptions, Pace, Repository};
+use anyhow::ensure;
 use hikyaku_cluster_tests::operator::operate;
 use hikyaku_proto::admin as wire;
-use hikyaku_proto::admin::admin_client::AdminClient;
 use serde_json::{Value, json};
-use tonic::transport::Channel;
 
 use super::node::{Node, WAIT, bodies, rejected};
+use super::port::{self, Client, Interceptor};
 use super::unfinished::interrupt_restore;
 
 const FUTURE: &str = "at(2100-01-01T00:00:00)";
 
 /// An admin port on which one schedule is replaced and one deleted, and both are freed, before their bodies are read.
 struct Racing<'a> {
-    client: AdminClient<Channel>,
     /// Until the first read.
     node: Option<&'a Node>,
 }
 
-macro_rules! forward {
-    ($($name:ident($request:ident) -> $response:ident;)+) => {
-        $(async fn $name(&mut self, request: wire::$request) -> Result<wire::$response, BackupError> {
-            Ok(self.client.$name(request).await.map_err(failed)?.into_inner())
-        })+
-    };
-}
-
-impl Cluster for Racing<'_> {
-    forward! {
-        read_snapshot(ReadSnapshotRequest) -> SnapshotPage;
-        record_backup(RecordBackupRequest) -> RecordBackupResponse;
-        restore_records(RestoreRecordsRequest) -> RestoreRecordsResponse;
-        restore_messages(RestoreMessagesRequest) -> RestoreMessagesResponse;
-        finish_restore(FinishRestoreRequest) -> FinishRestoreResponse;
-    }
-
+impl Interceptor for Racing<'_> {
     async fn read_bodies(
         &mut self,
+        client: &mut Client,
         request: wire::ReadBodiesRequest,
-    ) -> Result<wire::StoredBodies, BackupError> {
-        let mut read = self
-            .client
-            .read_bodies(request)
-            .await
-            .map_err(failed)?
-            .into_inner();
+    ) -> anyhow::Result<wire::StoredBodies> {
+        let mut read = client.read_bodies(request).await?.into_inner();
         if let Some(node) = self.node.take() {
             let changes = [
                 "schedule set replaced Input=new",
                 "schedule delete deleted --yes",
             ];
-            node.run_all(&changes).await.map_err(failed)?;
+            node.run_all(&changes).await?;
             read.bodies.fill(Vec::new().into());
         }
         Ok(read)
@@ -60,33 +37,20 @@ impl Cluster for Racing<'_> {
 }
 
 /// An admin port that does not report the format level that it supports, like that of 0.11.0.
-struct OlderRouter {
-    client: AdminClient<Channel>,
-}
+struct OlderRouter;
 
-impl Cluster for OlderRouter {
-    forward! {
-        read_bodies(ReadBodiesRequest) -> StoredBodies;
-        record_backup(RecordBackupRequest) -> RecordBackupResponse;
-        restore_records(RestoreRecordsRequest) -> RestoreRecordsResponse;
-        restore_messages(RestoreMessagesRequest) -> RestoreMessagesResponse;
-        finish_restore(FinishRestoreRequest) -> FinishRestoreResponse;
-    }
-
+impl Interceptor for OlderRouter {
     async fn read_snapshot(
         &mut self,
+        client: &mut Client,
         request: wire::ReadSnapshotRequest,
-    ) -> Result<wire::SnapshotPage, BackupError> {
-        let page = self.client.read_snapshot(request).await.map_err(failed)?;
+    ) -> anyhow::Result<wire::SnapshotPage> {
+        let page = client.read_snapshot(request).await?;
         Ok(wire::SnapshotPage {
             supported_format_level: 0,
             ..page.into_inner()
         })
     }
-}
-
-fn failed(error: impl std::fmt::Display) -> BackupError {
-    BackupError::Cluster(error.to_string())
 }
 
 /// Adds a finished, an enabled and a disabled schedule, a rule with a pattern, and a scheduled one.
@@ -196,17 +160,8 @@ async fn a_schedule_that_is_replaced_during_a_backup_can_be_restored_into_anothe
         node.run(&format!("schedule create {name} {FUTURE} ticks Input=old"))
             .await?;
     }
-    let parsed = location.display().to_string().parse();
-    let repository = Repository::open(parsed.map_err(|error| anyhow!("{error}"))?, true, |_| ())?;
-    let endpoint = Channel::from_shared(format!("http://{}", node.server.admin()))?;
-    let mut cluster = Racing {
-        client: AdminClient::new(endpoint.connect().await?),
-        node: Some(&node),
-    };
-    let mut report = |_| ();
-    let pace = &mut Pace::new(None, &mut report);
-    let created =
-        hikyaku_backup::create(&repository, &mut cluster, CreateOptions::default(), pace).await?;
+    let racing = Racing { node: Some(&node) };
+    let created = port::create(&node, &port::open(location, true)?, racing).await?;
     let contents = created.backup.manifest.contents;
     assert_eq!((contents.schedules, contents.is_complete()), (1, true));
 
@@ -233,16 +188,7 @@ async fn no_backup_is_created_through_an_older_router() -> anyhow::Result<()> {
     let node = Node::start(1).await?;
     node.run(&format!("schedule create unseen {FUTURE} ticks"))
         .await?;
-    let parsed = node.location().display().to_string().parse();
-    let repository = Repository::open(parsed.map_err(|error| anyhow!("{error}"))?, true, |_| ())?;
-    let endpoint = Channel::from_shared(format!("http://{}", node.server.admin()))?;
-    let mut router = OlderRouter {
-        client: AdminClient::new(endpoint.connect().await?),
-    };
-    let mut report = |_| ();
-    let pace = &mut Pace::new(None, &mut report);
-    let created =
-        hikyaku_backup::create(&repository, &mut router, CreateOptions::default(), pace).await;
+    let created = port::create(&node, &port::open(&node.location(), true)?, OlderRouter).await;
     ensure!(created.is_err_and(|error| error.to_string().contains("use a node's address")));
     Ok(())
 }

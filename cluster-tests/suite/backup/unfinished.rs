@@ -3,61 +3,45 @@
 use std::path::Path;
 
 use anyhow::{anyhow, ensure};
-use hikyaku_backup::{BackupError, Cluster, Pace, Repository, RestoreOptions};
 use hikyaku_metadata::RecordKind;
 use hikyaku_proto::admin as wire;
-use hikyaku_proto::admin::admin_client::AdminClient;
 use serde_json::json;
 use tokio::net::TcpListener;
-use tonic::transport::Channel;
 
 use super::node::{Node, bodies, rejected, text};
+use super::port::{self, Client, Interceptor};
 
 const INTERRUPTED: &str = "interrupted by the test";
 
 /// An admin port that takes no subscription and opens no queue.
-struct Interrupting(AdminClient<Channel>);
+struct Interrupting;
 
-macro_rules! rpcs {
-    ($($name:ident($request:ident) -> $response:ident, $interrupts:expr;)+) => {
-        impl Cluster for Interrupting {
-            $(async fn $name(&mut self, request: wire::$request) -> Result<wire::$response, BackupError> {
-                let interrupts: fn(&wire::$request) -> bool = $interrupts;
-                if interrupts(&request) {
-                    return Err(BackupError::Cluster(INTERRUPTED.to_owned()));
-                }
-                let response = self.0.$name(request).await;
-                Ok(response.map_err(|status| BackupError::Cluster(status.to_string()))?.into_inner())
-            })+
-        }
-    };
-}
+impl Interceptor for Interrupting {
+    async fn restore_records(
+        &mut self,
+        client: &mut Client,
+        request: wire::RestoreRecordsRequest,
+    ) -> anyhow::Result<wire::RestoreRecordsResponse> {
+        let mut kinds = request.records.iter().map(|record| record.kind);
+        let has_subscription = kinds.any(|kind| kind == RecordKind::Subscription as u32);
+        ensure!(!has_subscription, INTERRUPTED);
+        Ok(client.restore_records(request).await?.into_inner())
+    }
 
-rpcs! {
-    read_snapshot(ReadSnapshotRequest) -> SnapshotPage, |_| false;
-    read_bodies(ReadBodiesRequest) -> StoredBodies, |_| false;
-    record_backup(RecordBackupRequest) -> RecordBackupResponse, |_| false;
-    restore_records(RestoreRecordsRequest) -> RestoreRecordsResponse, has_subscription;
-    restore_messages(RestoreMessagesRequest) -> RestoreMessagesResponse, |_| false;
-    finish_restore(FinishRestoreRequest) -> FinishRestoreResponse, |_| true;
-}
-
-fn has_subscription(request: &wire::RestoreRecordsRequest) -> bool {
-    let mut records = request.records.iter();
-    records.any(|record| record.kind == RecordKind::Subscription as u32)
+    async fn finish_restore(
+        &mut self,
+        _: &mut Client,
+        _: wire::FinishRestoreRequest,
+    ) -> anyhow::Result<wire::FinishRestoreResponse> {
+        Err(anyhow!(INTERRUPTED))
+    }
 }
 
 /// Restores up to the first subscription, or else until the queues have all their messages.
 pub async fn interrupt_restore(node: &Node, location: &Path) -> anyhow::Result<()> {
-    let location = location.display().to_string().parse();
-    let repository =
-        Repository::open(location.map_err(|error| anyhow!("{error}"))?, false, |_| ())?;
+    let repository = port::open(location, false)?;
     let backup = repository.choose(None, true).await?;
-    let endpoint = Channel::from_shared(format!("http://{}", node.server.admin()))?;
-    let mut cluster = Interrupting(AdminClient::new(endpoint.connect().await?));
-    let (options, mut report) = (RestoreOptions::default(), |_| ());
-    let pace = &mut Pace::new(None, &mut report);
-    let result = hikyaku_backup::restore(&repository, &backup, &mut cluster, &options, pace).await;
+    let result = port::restore(node, &repository, &backup, Interrupting).await;
     ensure!(format!("{result:?}").contains(INTERRUPTED), "{result:?}");
     Ok(())
 }

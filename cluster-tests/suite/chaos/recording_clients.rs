@@ -5,13 +5,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use hikyaku_chaos::client::Connection;
 use hikyaku_chaos::history::lines;
 use hikyaku_chaos::history_checker::Rule;
 use hikyaku_chaos::recorder::{Recorder, Target};
-use hikyaku_chaos::workload::{Consumption, Dial};
+use hikyaku_chaos::workload::Consumption;
 use hikyaku_cluster_tests::assertions::{assert_exercised, assert_kept};
-use hikyaku_cluster_tests::process;
+use hikyaku_cluster_tests::process::{self, Dialer};
 use hikyaku_cluster_tests::workload::{Client, Production, Progress};
 use tokio::task::JoinSet;
 
@@ -37,15 +36,6 @@ const EXERCISED: [Rule; 6] = [
     Rule::ReceiveCount,
 ];
 
-#[derive(Debug, Clone)]
-struct Address(SocketAddr);
-
-impl Dial for Address {
-    async fn dial(&self) -> anyhow::Result<Connection> {
-        process::connect(self.0).await
-    }
-}
-
 /// Recording clients of a FIFO queue and of a standard one.
 pub struct RecordingClients {
     address: SocketAddr,
@@ -62,9 +52,10 @@ pub struct AtWork {
 impl AtWork {
     fn start(address: SocketAddr, queues: &[(Target, usize)], name: &str, pause: Duration) -> Self {
         let progress = Arc::<Progress>::default();
+        let dialer = Dialer::new(vec![address]);
         let mut tasks = JoinSet::new();
         for (target, message_groups) in queues {
-            let client = || Client::new(Address(address), target.clone(), Arc::clone(&progress));
+            let client = || Client::new(dialer.clone(), target.clone(), Arc::clone(&progress));
             tasks.spawn(client().produce(Production {
                 name: name.to_owned(),
                 messages: MESSAGES,
@@ -164,7 +155,8 @@ impl RecordingClients {
     pub async fn settle(self) -> anyhow::Result<()> {
         self.at_work.stop().await?;
         for (target, _) in &self.queues {
-            let client = Client::new(Address(self.address), target.clone(), Arc::default());
+            let dialer = Dialer::new(vec![self.address]);
+            let client = Client::new(dialer, target.clone(), Arc::default());
             let drained = { client }.drain(DEADLINE).await;
             let history = target.recorder.history();
             drained.with_context(|| lines::kept(&history))?;

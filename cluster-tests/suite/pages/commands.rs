@@ -110,11 +110,9 @@ async fn commands_for_one_server_work() -> anyhow::Result<()> {
             continue;
         };
         let folder = tempfile::tempdir()?;
-        let sealing_key = folder.path().join("sealing");
-        let digits: String = (0..64).map(|byte| format!("{byte:02x}")).collect();
-        fs::write(&sealing_key, digits)?;
-        let sealing_key = sealing_key.to_str().context("a path is text")?;
-        let server = Server::start_with(&["--auth-sealing-key-file", sealing_key]).await?;
+        let mut server = Server::alone(&[])?;
+        server.use_sealing_key()?;
+        server.restart().await?;
         let admin = server.admin();
         let script = script.replace(CLIENTS, &server.address().to_string());
         let script = script.replace(OPERATORS, &admin.to_string());

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::Page;
-use crate::architecture::root;
+use crate::architecture::{root, walk};
 
 /// What stands on the page for a part that varies.
 const VARIES: char = '…';
@@ -16,23 +16,18 @@ fn source() -> String {
     for member in crates {
         let sources = member.expect("crates can be read").path().join("src");
         if sources.is_dir() {
-            collect(&sources, &mut source);
+            walk(&sources, &mut |path| collect(path, &mut source));
         }
     }
     source
 }
 
-fn collect(folder: &Path, source: &mut String) {
-    for entry in fs::read_dir(folder).expect("sources can be read") {
-        let path = entry.expect("sources can be read").path();
-        if path.is_dir() {
-            collect(&path, source);
-        } else if path.extension().is_some_and(|it| it == "rs") {
-            let text = fs::read_to_string(&path).expect("sources are text");
-            let mut lines = text.split("\\\n");
-            source.extend(lines.next());
-            source.extend(lines.map(str::trim_start));
-        }
+fn collect(path: &Path, source: &mut String) {
+    if path.extension().is_some_and(|it| it == "rs") {
+        let text = fs::read_to_string(path).expect("sources are text");
+        let mut lines = text.split("\\\n");
+        source.extend(lines.next());
+        source.extend(lines.map(str::trim_start));
     }
 }
 

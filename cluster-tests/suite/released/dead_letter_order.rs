@@ -8,6 +8,7 @@ use hikyaku_chaos::client::{Connection, Wanted};
 use hikyaku_client::query::Form;
 use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_cluster_tests::requests::{allow_everybody, subscription};
 use serde_json::json;
 
 use super::waiting::WAIT;
@@ -36,11 +37,7 @@ async fn publish(
 /// Deletes a subscribed queue with a backlog, and publishes on. The tenant `acme` must exist, and the default tenant must
 /// be at its storage limit, so the dead letters wait too.
 pub async fn fill(server: &Server) -> anyhow::Result<()> {
-    let allow = |actions: &[&str]| {
-        json!({ "Statement": [{ "Effect": "Allow", "Principal": "*", "Action": actions }] })
-            .to_string()
-    };
-    let policy = allow(&["sns:Subscribe", "sns:Publish"]);
+    let policy = allow_everybody(["sns:Subscribe", "sns:Publish"]);
     let topic = run(
         server,
         &format!("topic create events.fifo Policy={policy} --tenant acme"),
@@ -48,7 +45,7 @@ pub async fn fill(server: &Server) -> anyhow::Result<()> {
     .await?;
     let topic = topic["Arn"].as_str().context("a topic has an ARN")?;
     let connection = &mut server.connect().await?;
-    let policy = allow(&["sqs:SendMessage"]);
+    let policy = allow_everybody(["sqs:SendMessage"]);
     let attributes = [
         ("FifoQueue", "true"),
         ("DeduplicationScope", "messageGroup"),
@@ -57,14 +54,10 @@ pub async fn fill(server: &Server) -> anyhow::Result<()> {
     let deleted = connection.create_queue("deleted.fifo", &attributes).await?;
     connection.create_queue("dead.fifo", &attributes).await?;
     let redrive = json!({ "deadLetterTargetArn": format!("{ARN}:dead.fifo") }).to_string();
-    let subscribe = Form::new("Subscribe")
-        .with("TopicArn", topic)
-        .with("Protocol", "sqs")
-        .with("Endpoint", &format!("{ARN}:deleted.fifo"))
-        .with_attributes(&[
-            ("RawMessageDelivery", "true"),
-            ("RedrivePolicy", redrive.as_str()),
-        ]);
+    let subscribe = subscription(topic, &format!("{ARN}:deleted.fifo")).with_attributes(&[
+        ("RawMessageDelivery", "true"),
+        ("RedrivePolicy", redrive.as_str()),
+    ]);
     connection.query(subscribe).await?;
     publish(connection, topic, 0..BACKLOG).await?;
     connection

@@ -4,15 +4,16 @@
 //! Long delays, histories and archives use the wall clock, so the checks depend on the age of the fixture. The running replay
 //! keeps its history at any age.
 
-use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::Connection;
 use hikyaku_client::query::{Form, text};
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_cluster_tests::requests::{queue_arn, subscription};
 use serde_json::{Value, json};
 
+use super::curl::curl;
 use super::queue_url::url;
 use super::waiting::WAIT;
 
@@ -159,11 +160,7 @@ async fn check_jobs(server: &Server, connection: &mut Connection) -> anyhow::Res
 
 async fn check_archive(connection: &mut Connection) -> anyhow::Result<()> {
     let policy = r#"{"PointType":"Timestamp","StartingPoint":"2026-01-01T00:00:00Z"}"#;
-    let queue = format!("arn:aws:sqs:us-east-1:000000000000:{ARCHIVED}");
-    let subscribe = Form::new("Subscribe")
-        .with("TopicArn", ARCHIVE)
-        .with("Protocol", "sqs")
-        .with("Endpoint", &queue)
+    let subscribe = subscription(ARCHIVE, &queue_arn(ARCHIVED))
         .with_attributes(&[("RawMessageDelivery", "true"), ("ReplayPolicy", policy)]);
     let subscribed = connection.query(subscribe).await?;
     ensure!(text(&subscribed, "SubscriptionArn").is_some());
@@ -234,14 +231,7 @@ async fn take(
 
 /// Runs an admin operation of the default tenant.
 fn operate(server: &Server, operation: &str, request: &Value) -> anyhow::Result<Value> {
-    let url = format!(
-        "http://{}/console/api/sqs/default/{operation}",
-        server.admin()
-    );
-    let output = Command::new("curl")
-        .args(["-sS", "-m", "120", "--noproxy", "*", &url])
-        .args(["-H", "Content-Type: application/json"])
-        .args(["-d", &request.to_string()])
-        .output()?;
+    let path = format!("/console/api/sqs/default/{operation}");
+    let output = curl(server, "POST", &path, request).output()?;
     serde_json::from_slice(&output.stdout).with_context(|| format!("{output:?}"))
 }

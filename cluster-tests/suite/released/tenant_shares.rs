@@ -1,15 +1,15 @@
 //! What format level 11 adds to a fixture besides ordered dead letters: an idempotency key, usage with deliveries, and a
 //! discarded backlog.
 
-use std::process::Command;
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, ensure};
-use hikyaku_client::query::Form;
 use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
+use hikyaku_cluster_tests::requests::{allow_everybody, queue_arn, subscription};
 use serde_json::json;
 
+use super::curl::curl;
 use super::tenancy::{SINCE, USAGE_LISTED_FOR};
 use super::waiting::WAIT;
 
@@ -18,29 +18,15 @@ const HEIR: &str = "old-heir";
 /// The tenant `acme` must exist, and the default tenant must be at its storage limit.
 pub async fn fill(server: &Server) -> anyhow::Result<()> {
     ensure!(!put_plan(server)?, "the key is new");
-    let allow = |action: &str| {
-        json!({ "Statement": [{ "Effect": "Allow", "Principal": "*", "Action": action }] })
-            .to_string()
-    };
-    let create = format!(
-        "topic create ended Policy={} --tenant acme",
-        allow("sns:Subscribe")
-    );
+    let policy = allow_everybody("sns:Subscribe");
+    let create = format!("topic create ended Policy={policy} --tenant acme");
     let topic = run(server, &create).await?;
     let mut connection = server.connect().await?;
     connection
-        .create_queue(HEIR, &[("Policy", &allow("sqs:SendMessage"))])
+        .create_queue(HEIR, &[("Policy", &allow_everybody("sqs:SendMessage"))])
         .await?;
-    let subscribe = Form::new("Subscribe")
-        .with(
-            "TopicArn",
-            topic["Arn"].as_str().context("a topic has an ARN")?,
-        )
-        .with("Protocol", "sqs")
-        .with(
-            "Endpoint",
-            &format!("arn:aws:sqs:us-east-1:000000000000:{HEIR}"),
-        );
+    let topic = topic["Arn"].as_str().context("a topic has an ARN")?;
+    let subscribe = subscription(topic, &queue_arn(HEIR));
     connection.query(subscribe).await?;
     for command in [
         "queue create metered",
@@ -85,16 +71,8 @@ pub async fn check(server: &Server) -> anyhow::Result<()> {
 
 /// Creates a plan with an idempotency key. Returns whether the cluster knew the key.
 fn put_plan(server: &Server) -> anyhow::Result<bool> {
-    let output = Command::new("curl")
-        .args(["-fisS", "-m", "120", "--noproxy", "*", "-X", "PUT"])
-        .args([
-            "-H",
-            "Content-Type: application/json",
-            "-H",
-            "Idempotency-Key: k",
-        ])
-        .args(["-d", r#"{"limits":{}}"#])
-        .arg(format!("http://{}/v1/plans/free", server.admin()))
+    let output = curl(server, "PUT", "/v1/plans/free", &json!({ "limits": {} }))
+        .args(["-fi", "-H", "Idempotency-Key: k"])
         .output()?;
     ensure!(output.status.success(), "{output:?}");
     Ok(String::from_utf8(output.stdout)?

@@ -3,37 +3,26 @@
 
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::Wanted;
-use hikyaku_client::query::Form;
 use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
-use serde_json::{Value, json};
+use hikyaku_cluster_tests::requests::{allow_everybody, queue_arn, subscription};
+use serde_json::Value;
 
 const QUEUE: &str = "old-subscriber";
 const MESSAGES: [&str; 3] = ["first", "second", "third"];
 
 pub async fn fill(server: &Server) -> anyhow::Result<()> {
-    let allow = |action: &str| json!({ "Statement": [{ "Effect": "Allow", "Principal": "*", "Action": action }] });
-    let create = format!(
-        "topic create news Policy={} SignatureVersion=2 --tenant acme",
-        allow("sns:Subscribe")
-    );
+    let policy = allow_everybody("sns:Subscribe");
+    let create = format!("topic create news Policy={policy} SignatureVersion=2 --tenant acme");
     run(server, &create).await?;
     let topic = run(server, "topic show news --tenant acme").await?;
     let mut connection = server.connect().await?;
-    let policy = allow("sqs:SendMessage").to_string();
+    let policy = allow_everybody("sqs:SendMessage");
     connection
         .create_queue(QUEUE, &[("Policy", &policy)])
         .await?;
-    let subscribe = Form::new("Subscribe")
-        .with(
-            "TopicArn",
-            topic["Arn"].as_str().context("a topic has an ARN")?,
-        )
-        .with("Protocol", "sqs")
-        .with(
-            "Endpoint",
-            &format!("arn:aws:sqs:us-east-1:000000000000:{QUEUE}"),
-        )
+    let topic = topic["Arn"].as_str().context("a topic has an ARN")?;
+    let subscribe = subscription(topic, &queue_arn(QUEUE))
         .with_attributes(&[("FilterPolicy", r#"{"kind":["paid"]}"#)]);
     connection.query(subscribe).await?;
     run(server, "tenant limits default --stored-bytes 1").await?;

@@ -127,7 +127,9 @@ async fn a_cluster_is_upgraded_finalized_and_restarted_under_load() -> anyhow::R
     nodes.iter_mut().for_each(|node| node.use_binary(previous));
     Server::restart_all(&mut nodes).await?;
     let mut router = Server::routing(&nodes)?;
-    router.require_keys(&nodes[0].folder().join("cluster/sealing.key"))?;
+    router.require_keys()?;
+    let fixture_key = nodes[0].folder().join("cluster/sealing.key");
+    std::fs::copy(fixture_key, router.sealing_key_file())?;
     router.use_binary(previous);
 
     let key = operate(&[nodes[0].admin()], &["key", "create", "000000000000"]).await?;

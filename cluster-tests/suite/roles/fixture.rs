@@ -231,13 +231,9 @@ impl Fixture {
             let path = files.path().join(name);
             fs::write(&path, text).map(|()| path)
         };
-        let digits: String = (0..64).map(|byte| format!("{byte:02x}")).collect();
-        let sealing_key = file("sealing", &digits)?;
         let mut servers = Server::cluster(1)?;
         servers.push(Server::routing(&servers)?);
-        for server in &mut servers {
-            server.require_keys(&sealing_key)?;
-        }
+        servers.iter_mut().try_for_each(Server::require_keys)?;
         servers[1].argue(&[
             "--topics-allowed-networks",
             "127.0.0.0/8",

@@ -1,6 +1,5 @@
 //! A cluster that trusts an issuer on loopback, with two tenants that each have a role `orders`.
 
-use std::path::PathBuf;
 use std::time::UNIX_EPOCH;
 
 use hikyaku_cluster_tests::process::Server;
@@ -13,7 +12,6 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::task::JoinSet;
 
 use crate::backup::node::Node;
-use crate::encryption::write_keys;
 
 /// The role that allows [`SUBJECT`], and the other tenant's, which does not.
 pub const ROLE: &str = "arn:aws:iam::111111111111:role/orders";
@@ -95,21 +93,13 @@ pub fn create_role() -> String {
 
 /// Starts servers that require credentials. All clusters have the same sealing key.
 pub async fn start_cluster(mut servers: Vec<Server>) -> anyhow::Result<Vec<Node>> {
-    for server in &mut servers {
-        let file = sealing_key_file(server);
-        write_keys(&file, &[1])?;
-        server.require_keys(&file)?;
-    }
+    servers.iter_mut().try_for_each(Server::require_keys)?;
     Server::restart_all(&mut servers).await?;
     let mut nodes = Vec::new();
     for server in servers {
         nodes.push(Node::finalized(server).await?);
     }
     Ok(nodes)
-}
-
-pub fn sealing_key_file(server: &Server) -> PathBuf {
-    server.folder().join("sealing.key")
 }
 
 pub fn now_s() -> u64 {

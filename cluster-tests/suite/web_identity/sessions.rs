@@ -7,9 +7,8 @@ use hikyaku_identity::Session;
 use hikyaku_metadata::{SealingKey, SealingKeys};
 use rustix::process::{Pid, Signal, kill_process};
 
-use super::fixture::{Fixture, call, create_role, sealing_key_file, send, start_cluster};
+use super::fixture::{Fixture, call, create_role, send, start_cluster};
 use crate::backup::node::{Node, WAIT};
-use crate::encryption::write_keys;
 
 const REJECTED: &str = "403 InvalidClientTokenId";
 
@@ -156,7 +155,7 @@ pub async fn they_last_as_long_as_their_sealing_key(fixture: &Fixture) -> anyhow
 async fn load_sealing_keys(node: &Node, keys: &[u8]) -> anyhow::Result<()> {
     let reloads = || node.server.log().matches("reloaded sealing keys").count();
     let before = reloads();
-    write_keys(&sealing_key_file(&node.server), keys)?;
+    node.server.write_sealing_keys(keys)?;
     let pid = Pid::from_raw(node.server.pid().try_into()?).context("a process id is positive")?;
     kill_process(pid, Signal::HUP)?;
     WAIT.until("a reload", async || Ok(reloads() > before))

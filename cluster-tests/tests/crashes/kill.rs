@@ -6,21 +6,19 @@
 //!
 //! `HIKYAKU_KILLS=20` makes a long run of it.
 
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Context;
-use hikyaku_chaos::client::{Connection, Incoming, Wanted};
+use hikyaku_chaos::client::{Incoming, Wanted};
 use hikyaku_chaos::history::lines;
 use hikyaku_chaos::history_checker::Rule;
 use hikyaku_chaos::recorder::{Recorder, Target};
-use hikyaku_chaos::workload::{Consumption, Dial, MAX_BATCH};
+use hikyaku_chaos::workload::{Consumption, MAX_BATCH};
 use hikyaku_cluster_tests::assertions::{assert_exercised, assert_kept};
-use hikyaku_cluster_tests::process::{self, Server};
+use hikyaku_cluster_tests::process::{Dialer, Server};
 use hikyaku_cluster_tests::workload::{Client, Production, Progress};
 use hikyaku_test_support::wait::{Wait, retry_unless};
-use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
@@ -40,23 +38,10 @@ const VISIBILITY_TIMEOUT: Duration = Duration::from_secs(8);
 const DEADLINE: Duration = Duration::from_secs(300);
 const WAIT: Wait = Wait::for_secs(DEADLINE.as_secs()).every_ms(5);
 
-/// Dials whatever address the server has after its last start.
-#[derive(Debug, Clone)]
-struct Dialer {
-    address: watch::Receiver<SocketAddr>,
-}
-
-impl Dial for Dialer {
-    async fn dial(&self) -> anyhow::Result<Connection> {
-        let address = *self.address.borrow();
-        process::connect(address).await
-    }
-}
-
 /// A server, one queue on it, and the history of that queue.
 struct Situation {
     server: Server,
-    address: watch::Sender<SocketAddr>,
+    dialer: Dialer,
     target: Target,
     progress: Arc<Progress>,
 }
@@ -76,26 +61,24 @@ impl Situation {
         let target = recorder
             .create_queue(&mut connection, name, &attributes)
             .await?;
-        let address = watch::Sender::new(server.address());
+        let dialer = Dialer::new(vec![server.address()]);
         Ok(Self {
             server,
-            address,
+            dialer,
             target,
             progress: Arc::default(),
         })
     }
 
     fn client(&self) -> Client<Dialer> {
-        let dialer = Dialer {
-            address: self.address.subscribe(),
-        };
+        let dialer = self.dialer.clone();
         Client::new(dialer, self.target.clone(), Arc::clone(&self.progress))
     }
 
     async fn kill_and_restart(&mut self) -> anyhow::Result<()> {
         self.server.kill()?;
         self.server.restart().await?;
-        self.address.send_replace(self.server.address());
+        self.dialer.set(vec![self.server.address()]);
         Ok(())
     }
 

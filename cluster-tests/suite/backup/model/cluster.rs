@@ -1,7 +1,6 @@
 //! Starts clusters that require access keys, and compares them with the ledger.
 
 use std::collections::BTreeMap;
-use std::fs;
 
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::{CallError, Connection};
@@ -15,8 +14,6 @@ use crate::backup::node::{Node, WAIT, bodies, text};
 /// The queue of every tenant.
 pub const QUEUE: &str = "jobs.fifo";
 
-const KEY_FILE: &str = "sealing.key";
-
 pub struct AccessKey {
     pub id: String,
     pub secret: String,
@@ -24,21 +21,14 @@ pub struct AccessKey {
 
 pub async fn start(sealing_key: u8) -> anyhow::Result<Node> {
     let mut server = Server::alone(&["--multi-tenant", "--cluster-partitions", "1"])?;
-    let file = server.folder().join(KEY_FILE).display().to_string();
-    server.argue(&["--auth-sealing-key-file", &file]);
+    server.use_sealing_key()?;
     let mut node = Node { server };
     start_with_keys(&mut node, &[sealing_key]).await?;
     Ok(node)
 }
 
 pub async fn start_with_keys(node: &mut Node, sealing_keys: &[u8]) -> anyhow::Result<()> {
-    let lines = sealing_keys
-        .iter()
-        .map(|key| format!("{key:02x}23456789abcdef").repeat(8));
-    fs::write(
-        node.server.folder().join(KEY_FILE),
-        lines.collect::<Vec<_>>().join("\n"),
-    )?;
+    node.server.write_sealing_keys(sealing_keys)?;
     node.server.restart().await?;
     let encrypts = async || Ok(node.try_run("encryption status").await?.shown["enabled"] == true);
     WAIT.until("encryption", encrypts).await

@@ -1,6 +1,5 @@
 //! The processes of a scenario, and its tenants.
 
-use std::fs;
 use std::net::SocketAddr;
 use std::time::Duration;
 
@@ -11,7 +10,6 @@ use hikyaku_proto::admin::CallRequest;
 use hikyaku_proto::admin::admin_client::AdminClient;
 use hikyaku_test_support::wait::{Wait, retry};
 use serde_json::{Value, json};
-use tempfile::TempDir;
 use tokio::time::sleep;
 use tonic::transport::Channel;
 
@@ -31,7 +29,6 @@ const SETUP: Wait = Wait::for_secs(SETUP_LIMIT.as_secs()).every_ms(50);
 pub struct Cluster {
     servers: Vec<Server>,
     admin: AdminClient<Channel>,
-    _sealing_key: TempDir,
 }
 
 /// A tenant's access key, and the router that it uses.
@@ -45,25 +42,19 @@ pub struct Tenant {
 impl Cluster {
     /// Starts all processes with these additional flags.
     pub async fn start(routers: usize, flags: &[&str]) -> anyhow::Result<Self> {
-        let folder = tempfile::tempdir()?;
-        let sealing_key = folder.path().join("sealing.key");
-        let digits: String = (0..64).map(|byte| format!("{byte:02x}")).collect();
-        fs::write(&sealing_key, digits)?;
         let mut servers = Server::partitioned_cluster(NODES, PARTITIONS)?;
         for _ in 0..routers {
             servers.push(Server::routing(&servers)?);
         }
         for server in &mut servers {
-            server.require_keys(&sealing_key)?;
+            server.require_keys()?;
             server.argue(flags);
         }
         Server::restart_all(&mut servers).await?;
         sleep(SETTLE_TIME).await;
-        let admin = Channel::from_shared(format!("http://{}", servers[0].admin()))?;
         Ok(Self {
-            admin: AdminClient::new(admin.connect().await?),
+            admin: servers[0].admin_client().await?,
             servers,
-            _sealing_key: folder,
         })
     }
 
