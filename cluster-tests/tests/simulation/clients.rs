@@ -7,10 +7,12 @@ use std::time::Duration;
 
 use futures_util::future::{OptionFuture, join, try_join};
 use hikyaku_chaos::history::{History, lines};
-use hikyaku_chaos::recorder::{Recorder, TENANT, Target};
+use hikyaku_chaos::recorder::{Recorder, Target};
 use hikyaku_chaos::workload::Consumption;
 use hikyaku_cluster_tests::applied_entries::AppliedEntries;
+use hikyaku_cluster_tests::requests::queue_arn;
 use hikyaku_cluster_tests::workload::{Client, Production, Progress};
+use serde_json::json;
 use tokio::task::JoinSet;
 use turmoil::Sim;
 
@@ -192,19 +194,17 @@ async fn run(dialer: Dialer, work: Work, recorder: Recorder) -> anyhow::Result<(
     let Some(dead) = &dead else {
         return client().drain(DRAIN_DEADLINE).await;
     };
-    queue_owners::settle(&dialer, dead, DRAIN_DEADLINE).await?;
+    queue_owners::settle(&dialer, dead, DRAIN_DEADLINE).await;
     // A second time: what a late task took out of the one is in the other.
     for _ in 0..2 {
         client().drain(DRAIN_DEADLINE).await?;
         dead_letter_client(dead).drain(DRAIN_DEADLINE).await?;
     }
-    queue_owners::settle(&dialer, dead, DRAIN_DEADLINE).await
+    queue_owners::settle(&dialer, dead, DRAIN_DEADLINE).await;
+    Ok(())
 }
 
 fn redrive_policy(kind: Kind, max_receive_count: u32) -> String {
-    let dead = full_name(kind, "dead");
-    format!(
-        "{{\"deadLetterTargetArn\":\"arn:aws:sqs:us-east-1:{TENANT}:{dead}\",\
-         \"maxReceiveCount\":{max_receive_count}}}"
-    )
+    let dead = queue_arn(&full_name(kind, "dead"));
+    json!({ "deadLetterTargetArn": dead, "maxReceiveCount": max_receive_count }).to_string()
 }

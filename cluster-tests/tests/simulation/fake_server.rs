@@ -12,7 +12,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_chaos::history::History;
 use hikyaku_queue::{
     Command, DeduplicationScope, Descriptor, Extensions, HandleKey, HandleSealer, Name, Operation,
     Partition, PartitionId, Paused, QueueId, QueueKind, QueueState, Reply, RequestId, decode_head,
@@ -30,6 +29,7 @@ use turmoil::net::TcpListener;
 use super::clients::{self, Spread, Work};
 use super::faults::{Fault, FaultPlan, Faults, Frequency};
 use super::queues::{Kind, PORT, VISIBILITY_TIMEOUT};
+use super::runner::Outcome;
 
 mod actions;
 
@@ -91,7 +91,7 @@ pub enum Mistake {
 }
 
 /// One run and what the clients saw of it.
-pub fn run(seed: u64, kind: Kind, mistake: Mistake) -> History {
+pub fn run(seed: u64, kind: Kind, mistake: Mistake) -> Outcome {
     let mut sim = turmoil::Builder::new()
         .rng_seed(seed)
         .simulation_duration(LONGEST_RUN)
@@ -123,7 +123,7 @@ pub fn run(seed: u64, kind: Kind, mistake: Mistake) -> History {
         faults.fired()[&Fault::PowerCut] > 0,
         "nothing was killed, so nothing was tested"
     );
-    clients::history(&slot)
+    Outcome::History(clients::history(&slot))
 }
 
 /// One log entry: the commands, and the bodies beside them.

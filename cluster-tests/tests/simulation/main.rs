@@ -47,17 +47,19 @@ mod ports;
 mod queue_owners;
 mod queues;
 mod replicas;
+mod retry;
 mod runner;
 mod scenarios;
 mod site;
 mod tenants;
 mod topics;
 
-use clients::{DeadLetters, Spread};
+use clients::DeadLetters;
+use clients::Spread::{Changing, OfItsKind};
 use fake_server::Mistake;
-use queue_owners::DeadLetterOwner;
-use queues::Kind;
-use runner::{Case, Expected, Outcome};
+use queue_owners::DeadLetterOwner::{self, Ends, Moves};
+use queues::Kind::{Fifo, FifoByMessageGroup, Standard};
+use runner::{Case, Expected};
 use scenarios::{
     clocks, connectivity, empty_receives, encryption, flow_control, large_state, life_cycle,
     limits, outage, power, recovery, relay, slowness, web_identity,
@@ -70,315 +72,124 @@ const THREE: Topology = Topology {
     ..Topology::THREE_REPLICAS
 };
 
+const FIVE: Topology = Topology::FIVE_REPLICAS.with_small_messages();
+
+/// A row has the name of a case and its run. No seed may break a promise, unless the row names the rule that one `breaks`.
+macro_rules! cases {
+    (@expected) => { Expected::Kept };
+    (@expected $rule:ident) => { Expected::Broken(Rule::$rule) };
+    ($($name:literal => $run:expr $(, breaks $rule:ident)?;)+) => {
+        &[$(Case { name: $name, run: $run, expected: cases!(@expected $($rule)?) }),+]
+    };
+}
+
 /// What is run; the names read as sentences.
 /// `cargo test-quick` omits the cases whose names begin with `long::`.
-const CASES: &[Case] = &[
-    Case {
-        name: "long::three_nodes_keep_their_promises_on_a_standard_queue",
-        run: |seed| cluster::run(seed, THREE, Kind::Standard, Spread::OfItsKind, None),
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::three_nodes_keep_their_promises_while_a_standard_queue_spreads_and_shrinks",
-        run: |seed| cluster::run(seed, THREE, Kind::Standard, Spread::Changing, None),
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::three_nodes_keep_their_promises_on_a_fifo_queue",
-        run: |seed| cluster::run(seed, THREE, Kind::Fifo, Spread::OfItsKind, None),
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::three_nodes_keep_their_promises_on_a_fifo_queue_of_many_partitions",
-        run: |seed| {
-            cluster::run(
-                seed,
-                THREE,
-                Kind::FifoByMessageGroup,
-                Spread::OfItsKind,
-                None,
-            )
-        },
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::three_nodes_keep_their_promises_on_dead_letters_of_a_spreading_queue_that_move_back",
-        run: |seed| {
-            let moves = dead_letters(2, DeadLetterOwner::Moves);
-            cluster::run(seed, THREE, Kind::Standard, Spread::Changing, moves)
-        },
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::three_nodes_keep_their_promises_on_dead_letters_of_a_fifo_queue_that_move_back",
-        run: |seed| {
-            let moves = dead_letters(1, DeadLetterOwner::Moves);
-            cluster::run(
-                seed,
-                THREE,
-                Kind::FifoByMessageGroup,
-                Spread::OfItsKind,
-                moves,
-            )
-        },
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::three_nodes_keep_their_promises_on_dead_letters_whose_queue_is_purged_and_made_again",
-        run: |seed| {
-            let ends = dead_letters(2, DeadLetterOwner::Ends);
-            cluster::run(seed, THREE, Kind::Standard, Spread::OfItsKind, ends)
-        },
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::five_replicas_keep_their_promises_with_small_peer_messages",
-        run: |seed| {
-            let topology = Topology::FIVE_REPLICAS.with_small_messages();
-            cluster::run(
-                seed,
-                topology,
-                Kind::FifoByMessageGroup,
-                Spread::OfItsKind,
-                None,
-            )
-        },
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::backups_of_encrypted_messages_are_taken_and_restored_under_faults",
-        run: backups::run,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::ticks_events_and_debounced_messages_arrive_once_under_faults",
-        run: events::random::run,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_each_task_that_panics_follows_its_policy",
-        run: life_cycle::panics,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "scenario_a_graceful_shutdown_reports_usage_and_hands_over",
-        run: life_cycle::graceful_shutdown,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_majority_of_five_replaces_a_leader_that_reaches_one_follower",
-        run: connectivity::leader_reaches_one_follower,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "scenario_queues_are_served_while_a_leader_connects_one_way",
-        run: connectivity::leader_connects_one_way,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_queues_are_served_while_a_leader_is_partly_reachable",
-        run: connectivity::leader_is_partly_reachable,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_leader_is_elected_on_slow_disks",
-        run: slowness::election_on_slow_disks,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "scenario_acknowledged_messages_survive_a_power_cut_of_all_nodes",
-        run: |seed| power::all_nodes_lose_power(seed, power::Flushes::Complete),
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "scenario_acknowledged_messages_survive_a_power_cut_during_a_flush",
-        run: |seed| power::all_nodes_lose_power(seed, power::Flushes::InProgress),
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_acknowledged_messages_survive_a_power_cut_after_a_failed_flush",
-        run: |seed| power::all_nodes_lose_power(seed, power::Flushes::Failed),
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_stale_volume_does_not_elect_a_node_that_lacks_messages",
-        run: power::a_node_returns_stale,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_log_that_lost_its_end_does_not_elect_a_node_that_lacks_messages",
-        run: power::a_node_returns_with_a_short_log,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_step_of_most_clocks_deletes_nothing_and_delivers_nothing_early",
-        run: clocks::most_clocks_run_ahead,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_an_accepted_step_and_its_correction_keep_durations_and_schedules",
-        run: clocks::a_step_is_accepted_and_corrected,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_clock_that_stood_still_during_an_outage_shortens_no_delay",
-        run: clocks::a_clock_stood_still_during_an_outage,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_cluster_that_is_to_encrypt_stores_no_plaintext",
-        run: encryption::a_node_is_down_during_the_bootstrap,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_restarted_node_serves_with_round_trips_of_over_a_second",
-        run: slowness::restart_on_slow_links,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_failover_is_quick_once_slow_links_have_recovered",
-        run: slowness::failover_after_slow_links,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_leader_that_is_cut_off_fails_receives",
-        run: empty_receives::a_leader_is_cut_off,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_an_interrupted_long_poll_fails_unless_its_messages_are_back",
-        run: empty_receives::a_long_poll_is_interrupted,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_node_catches_up_on_slow_links",
-        run: slowness::catch_up_on_slow_links,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_node_and_a_router_join_with_state_beyond_the_message_limit",
-        run: large_state::node_and_router_join,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_tenants_stay_isolated_after_forced_recovery_of_three_nodes",
-        run: |seed| recovery::from_stale_metadata(seed, 3),
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_tenants_stay_isolated_after_forced_recovery_of_five_nodes",
-        run: |seed| recovery::from_stale_metadata(seed, 5),
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_a_frozen_leader_that_wakes_an_hour_later_delivers_nothing_twice",
-        run: relay::source_leader_is_frozen,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "scenario_a_subscriber_that_is_down_delays_no_other",
-        run: relay::target_is_down,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_an_outage_of_three_days_shifts_no_due_time",
-        run: outage::three_days,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_caps_and_rates_wake_long_polls_and_outlast_a_leader",
-        run: flow_control::run,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_sessions_outlast_outages_and_end_when_revoked_or_expired",
-        run: web_identity::run,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_limits_every_stored_byte_is_charged_to_one_tenant",
-        run: limits::charges::run,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_limits_a_tenant_that_consumes_gets_room_again",
-        run: limits::consumption::run,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_limits_background_work_has_a_budget_and_fair_shares",
-        run: limits::shares::run,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_limits_ticks_arrive_once_and_wait_during_a_suspension",
-        run: limits::ticks::run,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_limits_on_requests_and_connections_outlast_a_router_and_a_leader",
-        run: limits::rates::run,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::scenario_limits_hold_after_random_operations",
-        run: limits::random::run,
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::a_good_server_keeps_its_promises_on_a_standard_queue",
-        run: |seed| Outcome::History(fake_server::run(seed, Kind::Standard, Mistake::None)),
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "a_good_server_keeps_its_promises_on_a_fifo_queue",
-        run: |seed| Outcome::History(fake_server::run(seed, Kind::Fifo, Mistake::None)),
-        expected: Expected::Kept,
-    },
-    Case {
-        name: "long::an_acknowledgement_before_the_disk_is_noticed",
-        run: |seed| {
-            Outcome::History(fake_server::run(
-                seed,
-                Kind::Standard,
-                Mistake::AcknowledgesTooSoon,
-            ))
-        },
-        expected: Expected::Broken(Rule::AcknowledgedSend),
-    },
-    Case {
-        name: "long::forgotten_receives_are_noticed",
-        run: |seed| {
-            Outcome::History(fake_server::run(
-                seed,
-                Kind::Standard,
-                Mistake::ForgetsReceives,
-            ))
-        },
-        expected: Expected::Broken(Rule::ReceiveCount),
-    },
-    Case {
-        name: "forgotten_deletes_are_noticed",
-        run: |seed| Outcome::History(fake_server::run(seed, Kind::Fifo, Mistake::ForgetsDeletes)),
-        expected: Expected::Broken(Rule::Delete),
-    },
-    Case {
-        name: "long::forgotten_deduplication_is_noticed",
-        run: |seed| {
-            Outcome::History(fake_server::run(
-                seed,
-                Kind::Fifo,
-                Mistake::ForgetsDeduplication,
-            ))
-        },
-        expected: Expected::Broken(Rule::Deduplication),
-    },
-    Case {
-        name: "long::a_clock_that_jumps_is_noticed",
-        run: |seed| Outcome::History(fake_server::run(seed, Kind::Standard, Mistake::ClockJumps)),
-        expected: Expected::Broken(Rule::Visibility),
-    },
-];
+const CASES: &[Case] = cases! {
+    "long::three_nodes_keep_their_promises_on_a_standard_queue" =>
+        |seed| cluster::run(seed, THREE, Standard, OfItsKind, None);
+    "long::three_nodes_keep_their_promises_while_a_standard_queue_spreads_and_shrinks" =>
+        |seed| cluster::run(seed, THREE, Standard, Changing, None);
+    "long::three_nodes_keep_their_promises_on_a_fifo_queue" =>
+        |seed| cluster::run(seed, THREE, Fifo, OfItsKind, None);
+    "long::three_nodes_keep_their_promises_on_a_fifo_queue_of_many_partitions" =>
+        |seed| cluster::run(seed, THREE, FifoByMessageGroup, OfItsKind, None);
+    "long::three_nodes_keep_their_promises_on_dead_letters_of_a_spreading_queue_that_move_back" =>
+        |seed| cluster::run(seed, THREE, Standard, Changing, dead_letters(2, Moves));
+    "long::three_nodes_keep_their_promises_on_dead_letters_of_a_fifo_queue_that_move_back" =>
+        |seed| cluster::run(seed, THREE, FifoByMessageGroup, OfItsKind, dead_letters(1, Moves));
+    "long::three_nodes_keep_their_promises_on_dead_letters_whose_queue_is_purged_and_made_again" =>
+        |seed| cluster::run(seed, THREE, Standard, OfItsKind, dead_letters(2, Ends));
+    "long::five_replicas_keep_their_promises_with_small_peer_messages" =>
+        |seed| cluster::run(seed, FIVE, FifoByMessageGroup, OfItsKind, None);
+    "long::backups_of_encrypted_messages_are_taken_and_restored_under_faults" =>
+        backups::run;
+    "long::ticks_events_and_debounced_messages_arrive_once_under_faults" =>
+        events::random::run;
+    "long::scenario_each_task_that_panics_follows_its_policy" =>
+        life_cycle::panics;
+    "scenario_a_graceful_shutdown_reports_usage_and_hands_over" =>
+        life_cycle::graceful_shutdown;
+    "long::scenario_a_majority_of_five_replaces_a_leader_that_reaches_one_follower" =>
+        connectivity::leader_reaches_one_follower;
+    "scenario_queues_are_served_while_a_leader_connects_one_way" =>
+        connectivity::leader_connects_one_way;
+    "long::scenario_queues_are_served_while_a_leader_is_partly_reachable" =>
+        connectivity::leader_is_partly_reachable;
+    "long::scenario_a_leader_is_elected_on_slow_disks" =>
+        slowness::election_on_slow_disks;
+    "scenario_acknowledged_messages_survive_a_power_cut_of_all_nodes" =>
+        |seed| power::all_nodes_lose_power(seed, power::Flushes::Complete);
+    "scenario_acknowledged_messages_survive_a_power_cut_during_a_flush" =>
+        |seed| power::all_nodes_lose_power(seed, power::Flushes::InProgress);
+    "long::scenario_acknowledged_messages_survive_a_power_cut_after_a_failed_flush" =>
+        |seed| power::all_nodes_lose_power(seed, power::Flushes::Failed);
+    "long::scenario_a_stale_volume_does_not_elect_a_node_that_lacks_messages" =>
+        power::a_node_returns_stale;
+    "long::scenario_a_log_that_lost_its_end_does_not_elect_a_node_that_lacks_messages" =>
+        power::a_node_returns_with_a_short_log;
+    "long::scenario_a_step_of_most_clocks_deletes_nothing_and_delivers_nothing_early" =>
+        clocks::most_clocks_run_ahead;
+    "long::scenario_an_accepted_step_and_its_correction_keep_durations_and_schedules" =>
+        clocks::a_step_is_accepted_and_corrected;
+    "long::scenario_a_clock_that_stood_still_during_an_outage_shortens_no_delay" =>
+        clocks::a_clock_stood_still_during_an_outage;
+    "long::scenario_a_cluster_that_is_to_encrypt_stores_no_plaintext" =>
+        encryption::a_node_is_down_during_the_bootstrap;
+    "long::scenario_a_restarted_node_serves_with_round_trips_of_over_a_second" =>
+        slowness::restart_on_slow_links;
+    "long::scenario_a_failover_is_quick_once_slow_links_have_recovered" =>
+        slowness::failover_after_slow_links;
+    "long::scenario_a_leader_that_is_cut_off_fails_receives" =>
+        empty_receives::a_leader_is_cut_off;
+    "long::scenario_an_interrupted_long_poll_fails_unless_its_messages_are_back" =>
+        empty_receives::a_long_poll_is_interrupted;
+    "long::scenario_a_node_catches_up_on_slow_links" =>
+        slowness::catch_up_on_slow_links;
+    "long::scenario_a_node_and_a_router_join_with_state_beyond_the_message_limit" =>
+        large_state::node_and_router_join;
+    "long::scenario_tenants_stay_isolated_after_forced_recovery_of_three_nodes" =>
+        |seed| recovery::from_stale_metadata(seed, 3);
+    "long::scenario_tenants_stay_isolated_after_forced_recovery_of_five_nodes" =>
+        |seed| recovery::from_stale_metadata(seed, 5);
+    "long::scenario_a_frozen_leader_that_wakes_an_hour_later_delivers_nothing_twice" =>
+        relay::source_leader_is_frozen;
+    "scenario_a_subscriber_that_is_down_delays_no_other" =>
+        relay::target_is_down;
+    "long::scenario_an_outage_of_three_days_shifts_no_due_time" =>
+        outage::three_days;
+    "long::scenario_caps_and_rates_wake_long_polls_and_outlast_a_leader" =>
+        flow_control::run;
+    "long::scenario_sessions_outlast_outages_and_end_when_revoked_or_expired" =>
+        web_identity::run;
+    "long::scenario_limits_every_stored_byte_is_charged_to_one_tenant" =>
+        limits::charges::run;
+    "long::scenario_limits_a_tenant_that_consumes_gets_room_again" =>
+        limits::consumption::run;
+    "long::scenario_limits_background_work_has_a_budget_and_fair_shares" =>
+        limits::shares::run;
+    "long::scenario_limits_ticks_arrive_once_and_wait_during_a_suspension" =>
+        limits::ticks::run;
+    "long::scenario_limits_on_requests_and_connections_outlast_a_router_and_a_leader" =>
+        limits::rates::run;
+    "long::scenario_limits_hold_after_random_operations" =>
+        limits::random::run;
+    "long::a_good_server_keeps_its_promises_on_a_standard_queue" =>
+        |seed| fake_server::run(seed, Standard, Mistake::None);
+    "a_good_server_keeps_its_promises_on_a_fifo_queue" =>
+        |seed| fake_server::run(seed, Fifo, Mistake::None);
+    "long::an_acknowledgement_before_the_disk_is_noticed" =>
+        |seed| fake_server::run(seed, Standard, Mistake::AcknowledgesTooSoon),
+        breaks AcknowledgedSend;
+    "long::forgotten_receives_are_noticed" =>
+        |seed| fake_server::run(seed, Standard, Mistake::ForgetsReceives), breaks ReceiveCount;
+    "forgotten_deletes_are_noticed" =>
+        |seed| fake_server::run(seed, Fifo, Mistake::ForgetsDeletes), breaks Delete;
+    "long::forgotten_deduplication_is_noticed" =>
+        |seed| fake_server::run(seed, Fifo, Mistake::ForgetsDeduplication), breaks Deduplication;
+    "long::a_clock_that_jumps_is_noticed" =>
+        |seed| fake_server::run(seed, Standard, Mistake::ClockJumps), breaks Visibility;
+};
 
 #[expect(
     clippy::unnecessary_wraps,

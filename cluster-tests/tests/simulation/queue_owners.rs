@@ -9,9 +9,10 @@ use hikyaku_chaos::history::ListedTask;
 use hikyaku_chaos::recorder::Target;
 use hikyaku_chaos::workload::Dial;
 use hikyaku_cluster_tests::owner_calls;
-use tokio::time::{Instant, sleep};
+use tokio::time::sleep;
 
 use super::queues::{Dialer, Kind, create_queue};
+use super::retry::Retry;
 
 /// The numbers of partitions that an owner sets, one after the other.
 const WIDTHS: [u32; 4] = [2, 1, 3, 1];
@@ -145,25 +146,15 @@ impl DeadLetterQueue {
 
 /// Waits until a listing shows that the queue's move tasks have ended.
 ///
-/// # Errors
+/// # Panics
 /// When that does not happen within `deadline`.
-pub async fn settle(dialer: &Dialer, dead: &Target, deadline: Duration) -> anyhow::Result<()> {
-    let until = Instant::now() + deadline;
-    loop {
-        let mut tasks = None;
-        if let Ok(mut connection) = dialer.dial().await {
-            tasks = owner_calls::list_moves(dead, &mut connection).await.ok();
-            if tasks
-                .as_ref()
-                .is_some_and(|tasks| tasks.iter().all(ListedTask::has_ended))
-            {
-                return Ok(());
-            }
-        }
-        ensure!(
-            Instant::now() < until,
-            "tasks run for {deadline:?}: {tasks:?}"
-        );
-        sleep(Duration::from_millis(500)).await;
-    }
+pub async fn settle(dialer: &Dialer, dead: &Target, deadline: Duration) {
+    let pause = Duration::from_millis(500);
+    let have_ended = async || {
+        let tasks = owner_calls::list_moves(dead, &mut dialer.dial().await?).await?;
+        ensure!(tasks.iter().all(ListedTask::has_ended), "{tasks:?}");
+        Ok(())
+    };
+    let retry = Retry::with_backoff("move tasks still run", deadline, pause, pause);
+    retry.run(have_ended).await;
 }

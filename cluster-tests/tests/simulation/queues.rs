@@ -8,6 +8,8 @@ use hikyaku_chaos::client::Connection;
 use hikyaku_chaos::recorder::{Recorder, Target};
 use hikyaku_chaos::workload::Dial;
 
+use super::retry::Retry;
+
 /// Where servers listen for clients.
 pub const PORT: u16 = 9324;
 
@@ -82,14 +84,17 @@ pub async fn create_queue(
     if kind == Kind::FifoByMessageGroup {
         attributes.push(("DeduplicationScope", "messageGroup"));
     }
+    // A loop, because a spawned task needs this future to be `Send`.
+    let mut retry = Retry::new(&name);
     loop {
-        if let Ok(mut connection) = dialer.dial().await
-            && let Ok(target) = recorder
-                .create_queue(&mut connection, &name, &attributes)
-                .await
-        {
-            return target;
+        let created = async {
+            let mut connection = dialer.dial().await?;
+            let target = recorder.create_queue(&mut connection, &name, &attributes);
+            anyhow::Ok(target.await?)
+        };
+        match created.await {
+            Ok(target) => return target,
+            Err(error) => retry.after(error).await,
         }
-        tokio::time::sleep(Duration::from_millis(100)).await;
     }
 }

@@ -9,10 +9,10 @@ use hikyaku_chaos::client::Filter;
 use hikyaku_chaos::recorder::{Recorder, Target};
 use hikyaku_chaos::workload::{Consumption, Dial};
 use hikyaku_cluster_tests::workload::{Client, Production, Progress};
-use tokio::time::sleep;
 
 use super::queue_owners;
 use super::queues::{Dialer, Kind, create_queue, full_name};
+use super::retry::retry;
 
 /// Of each topic in a random run: with this pause between batches, they last as long as the faults.
 const MESSAGES: usize = 300;
@@ -25,9 +25,6 @@ const CONSUMPTION: Consumption = Consumption {
     released: 5,
     pause: Duration::from_millis(50),
 };
-
-/// Between two attempts to create a topic or a subscription.
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
 
 /// Of simulated time. A published message that has not arrived by then is lost.
 const DRAIN_DEADLINE: Duration = Duration::from_secs(60);
@@ -46,37 +43,29 @@ impl Fanout {
         let name = full_name(kind, name);
         let scope =
             (kind == Kind::FifoByMessageGroup).then_some(("FifoThroughputScope", "MessageGroup"));
-        loop {
-            if let Ok(mut connection) = dialer.dial().await
-                && let Ok(topic) = recorder
-                    .create_topic(&mut connection, &name, scope.as_slice())
-                    .await
-            {
-                return Self {
-                    dialer: dialer.clone(),
-                    topic,
-                    queues: Vec::new(),
-                };
-            }
-            sleep(RETRY_PAUSE).await;
+        let topic = retry(&name, async || {
+            let mut connection = dialer.dial().await?;
+            let created = recorder.create_topic(&mut connection, &name, scope.as_slice());
+            anyhow::Ok(created.await?)
+        })
+        .await;
+        Self {
+            dialer: dialer.clone(),
+            topic,
+            queues: Vec::new(),
         }
     }
 
     /// Creates a queue and subscribes it.
     pub async fn subscribe(&mut self, kind: Kind, name: &str, filter: Filter) {
         let queue = create_queue(&self.dialer, kind, name, None, &self.topic.recorder).await;
-        loop {
-            if let Ok(mut connection) = self.dialer.dial().await
-                && self
-                    .topic
-                    .subscribe(&mut connection, &queue.queue, filter)
-                    .await
-                    .is_ok()
-            {
-                return self.queues.push(queue);
-            }
-            sleep(RETRY_PAUSE).await;
-        }
+        retry(name, async || {
+            let mut connection = self.dialer.dial().await?;
+            let subscribed = self.topic.subscribe(&mut connection, &queue.queue, filter);
+            anyhow::Ok(subscribed.await?)
+        })
+        .await;
+        self.queues.push(queue);
     }
 
     /// Publishes messages whose bodies begin with `name`, while each queue has a consumer.

@@ -16,7 +16,7 @@ use tonic::transport::Channel;
 use tonic::{Code, Response, Status};
 
 use crate::admin_port;
-use crate::options::client::Retry;
+use crate::retry::{Retry, retry};
 
 /// The simulated network does not retransmit, so only a timeout ends the wait for a lost response.
 const TIMEOUT: Duration = Duration::from_secs(6);
@@ -53,10 +53,8 @@ impl Admin {
 
     /// Succeeds once the new cluster has reached the latest format level, which no fault during its bootstrap may prevent.
     pub async fn ensure_encryption(&mut self) {
-        let mut retry = Retry::new("encryption");
-        while let Err(error) = self.try_call("EnableEncryption", json!({})).await {
-            retry.after(error.to_string()).await;
-        }
+        let enable = async || self.try_call("EnableEncryption", json!({})).await;
+        retry("encryption", enable).await;
     }
 
     async fn try_call(&mut self, operation: &str, input: Value) -> Result<(), BackupError> {

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_backup::{Backup, Pace, Repository, RestoreOptions, Selection, restore};
+use hikyaku_cluster_tests::requests::queue_url;
 use rand::RngExt;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
@@ -15,8 +16,9 @@ use tokio::time::{sleep, timeout};
 use super::admin::Admin;
 use super::source::Source;
 use super::timers;
-use super::workload::{Flow, url};
-use crate::options::client::{Client, Retry};
+use super::workload::Flow;
+use crate::options::client::Client;
+use crate::retry::{Retry, retry};
 use crate::runner::FIRED;
 
 /// When the restore of a backup begins: within the faults.
@@ -125,19 +127,17 @@ impl Restore<'_> {
 
     /// Otherwise receives without a response would move messages to the dead-letter queue of another backup.
     async fn remove_redrive_policy(&mut self) {
-        let url = url(&self.name(Flow::Standard.queues()[0]));
+        let url = queue_url(&self.name(Flow::Standard.queues()[0]));
         let request = json!({ "QueueUrl": url, "Attributes": { "RedrivePolicy": "" } });
-        let mut retry = Retry::new(&url);
-        while let Err(error) = self.client.call("SetQueueAttributes", &request).await {
-            retry.after(error).await;
-        }
+        let remove = async || self.client.call("SetQueueAttributes", &request).await;
+        retry(&url, remove).await;
     }
 
     /// Leaves out redeliveries. They have a higher receive count, unlike a second copy of a message.
     async fn drain(&self, flow: Flow) -> Vec<usize> {
         let (mut client, mut delivered) = (self.client.clone(), Vec::new());
         for queue in flow.queues() {
-            let url = url(&self.name(queue));
+            let url = queue_url(&self.name(queue));
             let (mut retry, mut receive_counts) = (Retry::new(&url), BTreeMap::new());
             loop {
                 let received = client.receive(&url, 10).await.unwrap_or_default();

@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use hikyaku_cluster_tests::requests::queue_url;
 use serde_json::json;
 
-use super::workload::url;
-use crate::options::client::{Client, Message, Retry};
+use crate::options::client::{Client, Message};
+use crate::retry::Retry;
 
 const QUEUE: &str = "timers";
 
@@ -58,7 +59,8 @@ async fn expect_only(client: &mut Client, expected: BTreeSet<&str>) {
     let (mut missing, mut retry) = (expected.clone(), Retry::new(QUEUE));
     while !missing.is_empty() {
         retry.after(format!("{missing:?} did not arrive")).await;
-        for message in client.receive(&url(QUEUE), 10).await.unwrap_or_default() {
+        let received = client.receive(&queue_url(QUEUE), 10).await;
+        for message in received.unwrap_or_default() {
             let body = message.body.as_str();
             assert!(
                 expected.contains(body),

@@ -7,15 +7,15 @@ use std::time::Duration;
 use futures_util::future::join;
 use hikyaku_admin_api::topics::CreateTopic;
 use hikyaku_chaos::client::Outgoing;
-use hikyaku_chaos::recorder::TENANT;
-use hikyaku_client::query::Form;
+use hikyaku_cluster_tests::requests::{allow_everybody, queue_arn, queue_url, subscription};
 use hikyaku_metadata::TenantId;
 use serde_json::json;
 use tokio::time::sleep;
 
 use super::ledger::{GROUPS, Ledger, Request};
-use crate::options::client::{Client, Received, Retry};
+use crate::options::client::{Client, Received};
 use crate::queues::VISIBILITY_TIMEOUT;
+use crate::retry::{Retry, retry};
 use crate::tenants::TENANT_B;
 
 const PAUSE: Duration = Duration::from_millis(400);
@@ -80,7 +80,7 @@ impl Flow {
     }
 
     pub async fn create(self, mut client: Client) {
-        let mut attributes = json!({ "Policy": allow_everybody(&["sqs:SendMessage"]) });
+        let mut attributes = json!({ "Policy": allow_everybody(["sqs:SendMessage"]) });
         if let Some(dead) = self.queues().get(1) {
             client.create_queue(dead, json!({})).await;
             let policy = json!({ "deadLetterTargetArn": queue_arn(dead), "maxReceiveCount": 2 });
@@ -90,27 +90,21 @@ impl Flow {
             attributes = json!({ "Hikyaku.MaxInFlightPerGroup": "1", "Hikyaku.Rate": format!("100/1:{BURST}") });
         }
         client.create_queue(self.queues()[0], attributes).await;
-        let mut retry = Retry::new("subscription");
-        while self == Self::Topic
-            && let Err(error) = self.subscribe(&mut client).await
-        {
-            retry.after(error).await;
+        if self == Self::Topic {
+            retry("subscription", async || self.subscribe(&mut client).await).await;
         }
     }
 
     /// The topic has the name of its queue.
     async fn subscribe(self, client: &mut Client) -> anyhow::Result<()> {
         let (mut connection, name) = (client.connect().await?, self.queues()[0]);
-        let policy = allow_everybody(&["sns:Subscribe", "sns:Publish"]);
+        let policy = allow_everybody(["sns:Subscribe", "sns:Publish"]);
         let topic =
             json!({ "Name": name, "Attributes": { "FifoTopic": "true", "Policy": policy } });
         let topic: CreateTopic = serde_json::from_value(topic)?;
         let owner = TenantId::parse(TENANT_B).expect("twelve digits");
         client.operator.call_as(owner, &topic).await?;
-        let subscribe = Form::new("Subscribe")
-            .with("TopicArn", &topic_arn(name))
-            .with("Protocol", "sqs")
-            .with("Endpoint", &queue_arn(name))
+        let subscribe = subscription(&topic_arn(name), &queue_arn(name))
             .with_attributes(&[("RawMessageDelivery", "true")]);
         connection.query(subscribe).await?;
         Ok(())
@@ -172,7 +166,7 @@ impl Flow {
         let results = match self {
             Self::Topic => connection.publish(&topic_arn(name), messages).await?,
             Self::Standard | Self::Fifo | Self::Limited => {
-                connection.send(&url(name), messages).await?
+                connection.send(&queue_url(name), messages).await?
             }
         };
         for result in results {
@@ -183,7 +177,7 @@ impl Flow {
     }
 
     async fn consume(self, client: &mut Client, ledger: &RefCell<Ledger>) -> anyhow::Result<()> {
-        let url = url(self.queues()[0]);
+        let url = queue_url(self.queues()[0]);
         // A delete with an outdated receipt handle can succeed without an effect.
         let surely_valid_until = client.now() + VISIBILITY_TIMEOUT / 2;
         let received = client.receive(&url, RECEIVE_MAX).await?.into_iter();
@@ -218,18 +212,6 @@ impl Flow {
     }
 }
 
-pub fn url(queue: &str) -> String {
-    format!("http://localhost/{TENANT}/{queue}")
-}
-
-fn queue_arn(name: &str) -> String {
-    format!("arn:aws:sqs:us-east-1:{TENANT}:{name}")
-}
-
 fn topic_arn(name: &str) -> String {
     format!("arn:aws:sns:us-east-1:{TENANT_B}:{name}")
-}
-
-fn allow_everybody(actions: &[&str]) -> String {
-    json!({ "Statement": [{ "Effect": "Allow", "Principal": "*", "Action": actions }] }).to_string()
 }

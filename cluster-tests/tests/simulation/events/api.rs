@@ -10,7 +10,8 @@ use http::{Method, Request};
 use http_body_util::Full;
 use serde_json::Value;
 
-use crate::options::client::{Client, Retry};
+use crate::options::client::Client;
+use crate::retry::Retry;
 
 pub fn arn(service: &str, resource: &str) -> String {
     format!("arn:aws:{service}:us-east-1:{TENANT}:{resource}")

@@ -4,13 +4,13 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hikyaku_client::query::Form;
+use hikyaku_chaos::client::Filter;
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::api::arn;
 use super::ledger::{Arrivals, Expectation};
-use crate::options::client::{Client, Retry};
+use crate::options::client::Client;
+use crate::retry::{Retry, retry};
 
 pub const STANDARD: &str = "inbox";
 pub const FIFO: &str = "inbox.fifo";
@@ -113,22 +113,11 @@ pub async fn create(mut client: Client) {
         queues.map(async |(name, attributes)| client.clone().create_queue(name, attributes).await),
     )
     .await;
-    let mut retry = Retry::new(TOPIC);
-    while let Err(error) = subscribe(&mut client).await {
-        retry.after(error).await;
-    }
+    retry(TOPIC, async || subscribe(&mut client).await).await;
 }
 
 async fn subscribe(client: &mut Client) -> anyhow::Result<()> {
     let mut connection = client.connect().await?;
-    connection
-        .query(Form::new("CreateTopic").with("Name", TOPIC))
-        .await?;
-    let subscribe = Form::new("Subscribe")
-        .with("TopicArn", &arn("sns", TOPIC))
-        .with("Protocol", "sqs")
-        .with("Endpoint", &arn("sqs", STANDARD))
-        .with_attributes(&[("RawMessageDelivery", "true")]);
-    connection.query(subscribe).await?;
-    Ok(())
+    let topic = connection.create_topic(TOPIC, &[]).await?;
+    Ok(connection.subscribe(&topic, STANDARD, Filter::All).await?)
 }

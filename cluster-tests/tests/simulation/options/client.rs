@@ -6,16 +6,11 @@ use anyhow::{Context, anyhow};
 use hikyaku_chaos::client::Connection;
 use hikyaku_chaos::workload::Dial;
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep};
 
 use crate::operator::Operator;
 use crate::ports::Slept;
 use crate::queues::{Dialer, VISIBILITY_TIMEOUT};
-
-/// Of simulated time without the machines' sleep: the limit of every wait.
-pub const DEADLINE: Duration = Duration::from_secs(90);
-
-const RETRY_PAUSE: Duration = Duration::from_millis(100);
+use crate::retry::retry;
 
 /// Well below the connections' timeout.
 const LONG_POLL_SECONDS: u64 = 2;
@@ -113,13 +108,8 @@ impl Client {
             attributes["DeduplicationScope"] = json!("messageGroup");
         }
         let request = json!({ "QueueName": name, "Attributes": attributes });
-        let mut retry = Retry::new(name);
-        loop {
-            match self.call("CreateQueue", &request).await {
-                Ok(response) => return text(&response["QueueUrl"]),
-                Err(error) => retry.after(error).await,
-            }
-        }
+        let response = retry(name, async || self.call("CreateQueue", &request).await).await;
+        text(&response["QueueUrl"])
     }
 
     /// Makes one attempt to send a batch. After an error, any of it may have been stored.
@@ -138,10 +128,7 @@ impl Client {
 
     /// Sends a batch to a queue that deduplicates, until it is acknowledged.
     pub async fn send_deduplicated(&mut self, url: &str, messages: &[Message]) {
-        let mut retry = Retry::new(url);
-        while let Err(error) = self.send(url, messages).await {
-            retry.after(error).await;
-        }
+        retry(url, async || self.send(url, messages).await).await;
     }
 
     pub async fn receive(&mut self, url: &str, max: usize) -> anyhow::Result<Vec<Received>> {
@@ -218,31 +205,6 @@ impl Client {
         let response = response.context(action.to_owned())?;
         self.keep(connection);
         Ok(response)
-    }
-}
-
-/// Paces the attempts of one step, and bounds them.
-pub struct Retry {
-    what: String,
-    until: Instant,
-}
-
-impl Retry {
-    pub fn new(what: &str) -> Self {
-        Self {
-            what: what.to_owned(),
-            until: Instant::now() + DEADLINE,
-        }
-    }
-
-    /// Pauses before the next attempt.
-    ///
-    /// # Panics
-    /// After the deadline.
-    pub async fn after(&mut self, failure: impl std::fmt::Display) {
-        let (what, is_in_time) = (&self.what, Instant::now() < self.until);
-        assert!(is_in_time, "{what}, after {DEADLINE:?}: {failure:#}");
-        sleep(RETRY_PAUSE).await;
     }
 }
 

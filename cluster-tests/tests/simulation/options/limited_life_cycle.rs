@@ -6,12 +6,13 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all};
 use hikyaku_admin_api::operations::{PauseQueue, PauseTarget, ResumeQueue};
-use hikyaku_chaos::recorder::TENANT;
+use hikyaku_cluster_tests::requests::queue_arn;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::client::{Client, Retry};
+use super::client::Client;
 use super::limited::{LimitedQueue, numbered};
+use crate::retry::Retry;
 
 const MESSAGES: usize = 12;
 const PURGED: usize = 9;
@@ -44,7 +45,7 @@ pub async fn run(mut client: Client, mut queue: LimitedQueue) {
 async fn enable_options(client: &mut Client, url: &str) -> String {
     let name = format!("dead-{}", url.rsplit('/').next().unwrap_or_default());
     client.create_queue(&name, json!({})).await;
-    let arn = format!("arn:aws:sqs:us-east-1:{TENANT}:{name}");
+    let arn = queue_arn(&name);
     let policy = json!({ "deadLetterTargetArn": arn, "maxReceiveCount": MAX_RECEIVE_COUNT });
     let attributes = json!({
         "RedrivePolicy": policy.to_string(),

@@ -10,12 +10,13 @@ use std::time::Duration;
 use anyhow::{Context, ensure};
 use hikyaku_admin_api::replays::{DescribeReplay, Replay, ReplayStatus, StartReplay};
 use hikyaku_chaos::client::Outgoing;
-use hikyaku_chaos::recorder::TENANT;
 use hikyaku_client::query::{self, Form};
+use hikyaku_cluster_tests::requests::{queue_arn, subscription};
 use serde_json::json;
 use tokio::time::sleep;
 
-use super::client::{Client, Message, Received, Retry};
+use super::client::{Client, Message, Received};
+use crate::retry::{Retry, retry};
 
 /// Enough that each partition has some.
 const GROUPS: usize = 8;
@@ -102,13 +103,9 @@ impl History {
     /// The latest replay, if there is one.
     pub async fn describe(&self, client: &Client) -> Option<Replay> {
         let queue_url = self.url.clone();
-        let (describe, mut retry) = (DescribeReplay { queue_url }, Retry::new("DescribeReplay"));
-        loop {
-            match client.operator.call(&describe).await {
-                Ok(description) => return description.replay,
-                Err(error) => retry.after(error).await,
-            }
-        }
+        let describe = DescribeReplay { queue_url };
+        let call = async || client.operator.call(&describe).await;
+        retry("DescribeReplay", call).await.replay
     }
 
     /// Waits for the end of the replay. Its destination has to have each message of the period once. Returns their number.
@@ -152,25 +149,19 @@ impl Archive {
             ("FifoThroughputScope", "MessageGroup"),
             ("ArchivePolicy", r#"{"MessageRetentionPeriod":1}"#),
         ];
-        let mut retry = Retry::new("CreateTopic");
-        loop {
-            let created = async {
-                let mut connection = client.connect().await?;
-                let arn = connection.create_topic("archive.fifo", &attributes).await?;
-                let form = Form::new("GetTopicAttributes").with("TopicArn", &arn);
-                let response = connection.query(form).await?;
-                let entry = query::elements(&response, "entry")
-                    .find(|it| it.contains("BeginningArchiveTime"));
-                let start = entry.and_then(|it| query::text(it, "value"));
-                let start = start.context("no BeginningArchiveTime")?.into_owned();
-                sleep(CLOCK_MARGIN).await;
-                anyhow::Ok(Self { arn, start })
-            };
-            match created.await {
-                Ok(archive) => return archive,
-                Err(error) => retry.after(error).await,
-            }
-        }
+        retry("CreateTopic", async || {
+            let mut connection = client.connect().await?;
+            let arn = connection.create_topic("archive.fifo", &attributes).await?;
+            let form = Form::new("GetTopicAttributes").with("TopicArn", &arn);
+            let response = connection.query(form).await?;
+            let entry =
+                query::elements(&response, "entry").find(|it| it.contains("BeginningArchiveTime"));
+            let start = entry.and_then(|it| query::text(it, "value"));
+            let start = start.context("no BeginningArchiveTime")?.into_owned();
+            sleep(CLOCK_MARGIN).await;
+            anyhow::Ok(Self { arn, start })
+        })
+        .await
     }
 
     /// Publishes these messages with a pause after each batch, and each batch through the next node.
@@ -182,10 +173,7 @@ impl Archive {
             delay_seconds: None,
         });
         for batch in outgoing.collect::<Vec<_>>().chunks(BATCH) {
-            let mut retry = Retry::new("PublishBatch");
-            while let Err(error) = self.publish(client, batch).await {
-                retry.after(error).await;
-            }
+            retry("PublishBatch", async || self.publish(client, batch).await).await;
             sleep(pause).await;
         }
     }
@@ -195,22 +183,13 @@ impl Archive {
         let url = client.create_queue(queue, json!({})).await;
         let policy = json!({ "PointType": "Timestamp", "StartingPoint": self.start });
         let policy = policy.to_string();
-        let mut retry = Retry::new("Subscribe");
-        loop {
-            let form = Form::new("Subscribe")
-                .with("TopicArn", &self.arn)
-                .with("Protocol", "sqs")
-                .with(
-                    "Endpoint",
-                    &format!("arn:aws:sqs:us-east-1:{TENANT}:{queue}"),
-                )
+        retry("Subscribe", async || {
+            let form = subscription(&self.arn, &queue_arn(queue))
                 .with_attributes(&[("RawMessageDelivery", "true"), ("ReplayPolicy", &policy)]);
-            let subscribed = async { anyhow::Ok(client.connect().await?.query(form).await?) };
-            match subscribed.await {
-                Ok(_) => return url,
-                Err(error) => retry.after(error).await,
-            }
-        }
+            anyhow::Ok(client.connect().await?.query(form).await?)
+        })
+        .await;
+        url
     }
 
     async fn publish(&self, client: &mut Client, batch: &[Outgoing]) -> anyhow::Result<()> {

@@ -3,7 +3,7 @@
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use hikyaku_chaos::recorder::TENANT;
+use hikyaku_cluster_tests::requests::queue_arn;
 use serde_json::json;
 
 use super::client::{Client, Message, Received};
@@ -38,7 +38,7 @@ impl TimedQueue {
         if !drops {
             let dead = format!("expired-{name}");
             dead_letter_url = Some(client.create_queue(&dead, json!({})).await);
-            let arn = format!("arn:aws:sqs:us-east-1:{TENANT}:{dead}");
+            let arn = queue_arn(&dead);
             let policy = json!({ "deadLetterTargetArn": arn, "maxReceiveCount": 100 });
             attributes["RedrivePolicy"] = json!(policy.to_string());
         }

@@ -10,12 +10,13 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 
-use super::client::{Client, Message, Retry};
+use super::client::{Client, Message};
 use super::ledger::SHORT_TTL_SECONDS;
 use super::limited::{LimitedQueue, Limits, numbered};
 use super::limited_life_cycle;
 use super::replays::{Archive, History, consume};
 use super::timed::{ABANDONED, RETRIED, TimedQueue};
+use crate::retry::Retry;
 use crate::runner::FIRED;
 
 /// The accuracy of time across an outage, 250 ms, plus the skew between two nodes.

@@ -25,14 +25,10 @@ const WATCHED_SECONDS: u64 = 6;
 
 /// Two clocks of three run far ahead for some seconds, and the third node restarts meanwhile.
 pub fn most_clocks_run_ahead(seed: u64) -> Outcome {
-    let topology = Topology::THREE_REPLICAS;
-    let router = topology.router();
-    let mut cluster = Driver::new(seed, topology);
+    let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
+    let router = cluster.router();
     let histories = Histories::write(&mut cluster, router);
-    let client = cluster.client(router);
-    let ticks = cluster.call(router, async move |_, _| {
-        Some(PendingTicks::hourly(client, 2).await)
-    });
+    let ticks = cluster.through_router(async move |client| PendingTicks::hourly(client, 2).await);
     let delayed = Delayed::send(&mut cluster);
 
     let group = cluster.random_group();
@@ -52,23 +48,17 @@ pub fn most_clocks_run_ahead(seed: u64) -> Outcome {
 
     histories.replay(&mut cluster, right);
     delayed.expect_when_due(&mut cluster);
-    let client = cluster.client(router);
-    cluster.call(router, async move |_, _| {
-        Some(ticks.expect_next(client).await)
-    });
+    cluster.through_router(async move |client| ticks.expect_next(client).await);
     cluster.finish()
 }
 
 /// All clocks run far ahead for longer than a step is held, and are then corrected for as long.
 pub fn a_step_is_accepted_and_corrected(seed: u64) -> Outcome {
-    let topology = Topology::THREE_REPLICAS;
-    let router = topology.router();
-    let mut cluster = Driver::new(seed, topology);
+    let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
+    let router = cluster.router();
     let histories = Histories::write(&mut cluster, router);
-    let client = cluster.client(router);
-    let ticks = cluster.call(router, async move |_, _| {
-        Some(PendingTicks::hourly(client, 401 * 24).await)
-    });
+    let ticks =
+        cluster.through_router(async move |client| PendingTicks::hourly(client, 401 * 24).await);
     let delayed = Delayed::send(&mut cluster);
 
     let group = cluster.random_group();
@@ -84,10 +74,9 @@ pub fn a_step_is_accepted_and_corrected(seed: u64) -> Outcome {
 
     histories.expect_whole(&mut cluster);
     delayed.expect_when_due(&mut cluster);
-    let client = cluster.client(router);
-    cluster.call(router, async move |_, _| {
+    cluster.through_router(async move |client| {
         PendingTicks::discard_arrived(&client).await;
-        Some(ticks.expect_next(client).await)
+        ticks.expect_next(client).await
     });
     cluster.finish()
 }
@@ -125,9 +114,7 @@ struct Delayed {
 
 impl Delayed {
     fn send(cluster: &mut Driver) -> Self {
-        let router = cluster.site.topology.router();
-        let mut client = cluster.client(router);
-        cluster.call(router, async move |_, _| {
+        cluster.through_router(async move |mut client| {
             let queue = TimedQueue::create(&mut client, "timed.fifo", true, TOLERANCE).await;
             let message = Message {
                 body: "delayed".to_owned(),
@@ -138,29 +125,24 @@ impl Delayed {
             };
             queue.send(&mut client, &[message]).await;
             let due = client.now() + DELAY;
-            Some(Self { queue, due })
+            Self { queue, due }
         })
     }
 
     fn watch(&self, cluster: &mut Driver) {
-        let router = cluster.site.topology.router();
-        let (mut client, queue) = (cluster.client(router), self.queue.clone());
-        cluster.call(router, async move |_, _| {
+        let queue = self.queue.clone();
+        cluster.through_router(async move |mut client| {
             for _ in 0..WATCHED_SECONDS {
                 tokio::time::sleep(Duration::from_secs(1)).await;
                 queue.consume(&mut client, 10).await;
             }
-            Some(())
         });
     }
 
     fn expect_when_due(self, cluster: &mut Driver) {
-        let router = cluster.site.topology.router();
-        let client = cluster.client(router);
-        cluster.call(router, async move |_, _| {
+        cluster.through_router(async move |client| {
             client.sleep_machines_until(self.due - BEFORE_DUE);
             expect(client, self.queue, "delayed", self.due + AFTER_DUE).await;
-            Some(())
         });
     }
 }

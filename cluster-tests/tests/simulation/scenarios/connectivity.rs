@@ -29,7 +29,7 @@ pub fn leader_connects_one_way(seed: u64) -> Outcome {
     for inbound in [true, false] {
         let group = cluster.random_group();
         let (leader, mut others) = cluster.roles(group);
-        others.push(cluster.site.topology.router());
+        others.push(cluster.router());
         let blocked = others.iter().map(|it| {
             if inbound {
                 (*it, leader)
@@ -48,7 +48,7 @@ pub fn leader_is_partly_reachable(seed: u64) -> Outcome {
     let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS.with_small_messages());
     let group = cluster.random_group();
     let (leader, followers) = cluster.roles(group);
-    let router = cluster.site.topology.router();
+    let router = cluster.router();
     let blocked = vec![
         (router, leader),
         (followers[0], leader),

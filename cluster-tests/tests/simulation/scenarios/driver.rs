@@ -89,7 +89,7 @@ impl Driver {
     /// Starts the router and the tenants' load.
     pub fn begin_load(&mut self) {
         self.expect_replicated(EVENTUALLY);
-        self.start(self.site.topology.router());
+        self.start(self.router());
         let partitions = self.call(1, async |node, _| {
             let mut partitions = BTreeSet::new();
             for queue in PROBED {
@@ -123,6 +123,10 @@ impl Driver {
     pub fn client(&self, number: u64) -> Client {
         let (dialer, operator) = (Dialer::new(&[host(number)]), self.site.operator.clone());
         Client::new(dialer, self.slept.clone(), operator)
+    }
+
+    pub fn router(&self) -> u64 {
+        self.site.topology.router()
     }
 
     /// The nodes that run, and the router.
@@ -285,6 +289,26 @@ impl Driver {
         result.expect("the requests succeed")
     }
 
+    /// Runs a client of a machine's gateway in the process of that machine.
+    #[track_caller]
+    pub fn with_client<T: Send + 'static>(
+        &mut self,
+        number: u64,
+        requests: impl AsyncFnOnce(Client) -> T + Send + 'static,
+    ) -> T {
+        let client = self.client(number);
+        self.call(number, async move |_, _| Some(requests(client).await))
+    }
+
+    /// The same on the router.
+    #[track_caller]
+    pub fn through_router<T: Send + 'static>(
+        &mut self,
+        requests: impl AsyncFnOnce(Client) -> T + Send + 'static,
+    ) -> T {
+        self.with_client(self.router(), requests)
+    }
+
     /// Creates a queue and sends it batches of `batch` messages.
     pub fn fill(
         &mut self,
@@ -396,10 +420,7 @@ impl Driver {
     }
 
     fn storage_nodes(&self) -> Vec<&Machine> {
-        let nodes = self
-            .running
-            .iter()
-            .filter(|it| **it != self.site.topology.router());
+        let nodes = self.running.iter().filter(|it| **it != self.router());
         nodes.map(|number| self.machine(*number)).collect()
     }
 }

@@ -31,7 +31,7 @@ pub struct Fanouts {
 
 impl Fanouts {
     pub fn create(cluster: &mut Driver) -> Self {
-        let router = cluster.site.topology.router();
+        let router = cluster.router();
         let fanouts = cluster.call(router, async move |_, _| {
             let (dialer, recorder) = (Dialer::new(&[host(router)]), Recorder::new(0));
             // Each new queue or topic gets the partition with the fewest, so all have to begin with the same number.

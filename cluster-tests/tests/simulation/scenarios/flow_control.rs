@@ -31,7 +31,7 @@ const HANDOVER: Duration = Duration::from_millis(400);
 pub fn run(seed: u64) -> Outcome {
     let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
     cluster.site.tenants.set_load(Load::Idle);
-    let router = cluster.site.topology.router();
+    let router = cluster.router();
     let gateways = [router, 1].into_iter().cycle().take(POLLS);
     let mut clients: Vec<Client> = gateways.map(|number| cluster.client(number)).collect();
     cluster.call(router, async move |_, _| {
@@ -96,7 +96,7 @@ async fn polls_take_turns_under_a_cap(clients: &mut [Client]) {
 
 /// Group `g0` is at its cap and `g1` has used its tokens. The next leader holds both, and serves a third.
 fn limits_outlast_a_leader(cluster: &mut Driver) {
-    let router = cluster.site.topology.router();
+    let router = cluster.router();
     let mut client = cluster.client(router);
     let (url, in_flight, descriptor) = cluster.call(router, async move |node, _| {
         let attributes = json!({

@@ -17,8 +17,7 @@ pub struct Histories(History, Archive);
 
 impl Histories {
     pub fn write(cluster: &mut Driver, through: u64) -> Self {
-        let mut client = cluster.client(through);
-        cluster.call(through, async move |_, _| {
+        cluster.with_client(through, async move |mut client| {
             let mut history = History::create(&mut client).await;
             let archive = Archive::create(&mut client).await;
             history
@@ -27,15 +26,14 @@ impl Histories {
             archive
                 .append(&mut client, 0..MESSAGES, Duration::ZERO)
                 .await;
-            Some(Self(history, archive))
+            Self(history, archive)
         })
     }
 
     /// Replays both, whichever nodes lead.
     pub fn expect_whole(self, cluster: &mut Driver) {
-        let (Self(history, archive), router) = (self, cluster.site.topology.router());
-        let mut client = cluster.client(router);
-        cluster.call(router, async move |_, _| {
+        let Self(history, archive) = self;
+        cluster.through_router(async move |mut client| {
             let (url, all) = (
                 archive.subscribe(&mut client, "replayed.fifo").await,
                 (0, MESSAGES - 1),
@@ -43,25 +41,23 @@ impl Histories {
             history.start_replay(&mut client, all, RATE).await;
             assert_eq!(history.expect_replayed(&mut client, all).await, MESSAGES);
             consume(&mut client, &url, &Vec::from_iter(0..MESSAGES)).await;
-            Some(())
         });
     }
 
     /// Replays both while `leader` leads every partition. It loses power in the middle of the history's replay.
     pub fn replay(self, cluster: &mut Driver, leader: u64) {
-        let (Self(history, archive), router) = (self, cluster.site.topology.router());
-        let mut client = cluster.client(router);
+        let Self(history, archive) = self;
         lead_all(cluster, leader);
-        let (history, url) = cluster.call(router, async move |_, _| {
+        let (history, url) = cluster.through_router(async move |mut client| {
             let url = archive.subscribe(&mut client, "replayed.fifo").await;
             history
                 .start_replay(&mut client, (0, MESSAGES - 1), RATE)
                 .await;
             tokio::time::sleep(BEFORE_FAILOVER).await;
-            let replay = history.describe(&client).await?;
+            let replay = history.describe(&client).await.expect("it has started");
             let is_halfway = replay.status == ReplayStatus::Running && replay.copied > 0;
             assert!(is_halfway, "{replay:?}");
-            Some((history, url))
+            (history, url)
         });
         let partitions = cluster.node(leader).partitions().into_iter();
         let mut led = partitions.filter(|it| it.leadership().serving);
@@ -71,19 +67,17 @@ impl Histories {
         cluster.kill(leader);
         cluster.start(leader);
 
-        let mut client = cluster.client(router);
-        cluster.call(router, async move |_, _| {
+        cluster.through_router(async move |mut client| {
             let copied = history.expect_replayed(&mut client, (0, MESSAGES - 1));
             assert_eq!(copied.await, MESSAGES);
             consume(&mut client, &url, &Vec::from_iter(0..MESSAGES)).await;
-            Some(())
         });
     }
 }
 
 /// Transfers the leadership of every partition to a node.
 pub fn lead_all(cluster: &mut Driver, leader: u64) {
-    let router = cluster.site.topology.router();
+    let router = cluster.router();
     for number in cluster.running() {
         if number == leader || number == router {
             continue;

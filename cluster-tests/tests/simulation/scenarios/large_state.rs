@@ -23,9 +23,8 @@ pub fn node_and_router_join(seed: u64) -> Outcome {
     let group = cluster.random_group();
     let (leaver, stayers) = cluster.roles(group);
     let histories = Histories::write(&mut cluster, leaver);
-    let client = cluster.client(leaver);
-    let ticks = cluster.call(leaver, async move |_, _| {
-        Some(PendingTicks::hourly(client, 3).await)
+    let ticks = cluster.with_client(leaver, async move |client| {
+        PendingTicks::hourly(client, 3).await
     });
     cluster.kill(topology.router());
     cluster.call(leaver, async |node, _| {
@@ -89,9 +88,5 @@ pub fn node_and_router_join(seed: u64) -> Outcome {
 }
 
 fn expect_next(cluster: &mut Driver, ticks: PendingTicks) -> PendingTicks {
-    let router = cluster.site.topology.router();
-    let client = cluster.client(router);
-    cluster.call(router, async move |_, _| {
-        Some(ticks.expect_next(client).await)
-    })
+    cluster.through_router(async move |client| ticks.expect_next(client).await)
 }

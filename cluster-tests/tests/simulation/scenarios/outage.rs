@@ -6,8 +6,9 @@ use futures_util::future::join_all;
 
 use super::driver::Driver;
 use crate::events::outage::PendingTicks;
-use crate::options::client::{Client, Message, Retry};
+use crate::options::client::{Client, Message};
 use crate::options::timed::TimedQueue;
+use crate::retry::Retry;
 use crate::runner::Outcome;
 use crate::site::Topology;
 
@@ -31,17 +32,11 @@ pub(super) const BEFORE_DUE: Duration = Duration::from_secs(2);
 
 /// All nodes are down for three days. That shifts no due time, and extends no time to live.
 pub fn three_days(seed: u64) -> Outcome {
-    let topology = Topology::THREE_REPLICAS;
-    let router = topology.router();
-    let mut cluster = Driver::new(seed, topology);
+    let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
     // Simulated clocks start at zero, and no real log time is shorter than the outage.
     cluster.sleep(OUTAGE);
-    let client = cluster.client(router);
-    let mut ticks = cluster.call(router, async move |_, _| {
-        Some(PendingTicks::create(client).await)
-    });
-    let mut client = cluster.client(router);
-    let queues = cluster.call(router, async move |_, _| {
+    let mut ticks = cluster.through_router(PendingTicks::create);
+    let queues = cluster.through_router(async move |mut client| {
         let mut queues = Vec::new();
         for (name, drops) in [("timed", true), ("timed.fifo", false)] {
             let queue = TimedQueue::create(&mut client, name, drops, TOLERANCE).await;
@@ -61,7 +56,7 @@ pub fn three_days(seed: u64) -> Outcome {
             queue.send(&mut client, &messages).await;
             queues.push((queue, due));
         }
-        Some(queues)
+        queues
     });
 
     let machines = cluster.running();
@@ -69,8 +64,7 @@ pub fn three_days(seed: u64) -> Outcome {
     cluster.sleep(OUTAGE);
     machines.iter().for_each(|it| cluster.start(*it));
 
-    let client = cluster.client(router);
-    cluster.call(router, async move |_, _| {
+    cluster.through_router(async move |client| {
         let restart = client.now();
         let overdue =
             |(queue, _)| expect(client.clone(), queue, "overdue", restart + AFTER_RESTART);
@@ -89,7 +83,6 @@ pub fn three_days(seed: u64) -> Outcome {
                 retry.after(remainder).await;
             }
         }
-        Some(())
     });
     cluster.finish()
 }

@@ -17,7 +17,8 @@ use tokio::time::{Instant, sleep};
 use super::driver::{Driver, EVENTUALLY};
 use crate::admin_port;
 use crate::issuer::ISSUER_URL;
-use crate::options::client::{Client, Retry};
+use crate::options::client::Client;
+use crate::retry::retry;
 use crate::runner::Outcome;
 use crate::site::{Topology, host};
 use crate::tenants::Load;
@@ -106,7 +107,7 @@ fn fail_over_during_an_outage(cluster: &mut Driver, session: &Request) {
     await_outage_condition(cluster, true);
 
     // A router starts without a catalogue.
-    let router = cluster.site.topology.router();
+    let router = cluster.router();
     cluster.kill(router);
     cluster.start(router);
     cluster.start(leader);
@@ -202,11 +203,8 @@ impl Request {
 /// Returns a request of a new session, which every process has accepted.
 #[track_caller]
 fn start_session(cluster: &mut Driver, key: SigningKey) -> Request {
-    let router = cluster.site.topology.router();
-    let mut client = cluster.client(router);
-    let response = cluster.call(router, async move |_, _| {
-        Some(Request::Exchange(key).send(&mut client).await)
-    });
+    let exchange = Request::Exchange(key);
+    let response = cluster.through_router(async move |mut client| exchange.send(&mut client).await);
     let request = Request::Signed(response.credentials().expect("the token is valid"));
     expect(cluster, &request, OK);
     request
@@ -262,10 +260,8 @@ fn operate(cluster: &mut Driver, through: u64, operation: &'static str, input: V
         input: input.to_string().into(),
     };
     cluster.call(through, async move |_, _| {
-        let (mut admin, mut retry) = (admin_port::client(host(through)), Retry::new(operation));
-        while let Err(status) = admin.call(request.clone()).await {
-            retry.after(status).await;
-        }
+        let mut admin = admin_port::client(host(through));
+        retry(operation, async || admin.call(request.clone()).await).await;
         Some(())
     });
 }

@@ -13,11 +13,11 @@ use hikyaku_records::Records;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::sync::Barrier;
-use tokio::time::{Instant, sleep};
 
 use super::ledger::Ledger;
 use crate::machine::Machine;
 use crate::ports::Slept;
+use crate::retry::Retry;
 use crate::runner::Outcome;
 use crate::scenarios::driver::{Driver, EVENTUALLY};
 use crate::site::PARTITIONS;
@@ -108,19 +108,9 @@ pub fn run(seed: u64, workloads: &'static [Workload]) -> Outcome {
 ///
 /// # Panics
 /// With `violation` and the last error, if it does not.
-pub async fn eventually<T>(
-    violation: &str,
-    mut check: impl AsyncFnMut() -> anyhow::Result<T>,
-) -> T {
-    let (deadline, mut pause) = (Instant::now() + CONVERGENCE, POLL_MIN);
-    loop {
-        match check().await {
-            Ok(value) => return value,
-            Err(error) => assert!(Instant::now() < deadline, "{violation}: {error:#}"),
-        }
-        sleep(pause).await;
-        pause = POLL_MAX.min(pause * 2);
-    }
+pub async fn eventually<T>(violation: &str, check: impl AsyncFnMut() -> anyhow::Result<T>) -> T {
+    let retry = Retry::with_backoff(violation, CONVERGENCE, POLL_MIN, POLL_MAX);
+    retry.run(check).await
 }
 
 impl Fixture {

@@ -9,6 +9,7 @@ use hikyaku_admin_api::replays::StartReplay;
 use hikyaku_chaos::client::{CallError, Connection};
 use hikyaku_chaos::workload::Dial;
 use hikyaku_client::query::{self, Form};
+use hikyaku_cluster_tests::requests::subscription;
 use hikyaku_metadata::{
     CreateTenant, Limit, ProvisionTenant, SetTenantState, SettingsPatch, TenantId, TenantState,
 };
@@ -158,10 +159,7 @@ impl<'a> Tenant<'a> {
         format: Format,
     ) -> Result<String, CallError> {
         let is_raw = (format == Format::Raw).to_string();
-        let form = owner
-            .form("Subscribe", topic)
-            .with("Protocol", "sqs")
-            .with("Endpoint", &self.arn("sqs", queue))
+        let form = subscription(&owner.arn("sns", topic), &self.arn("sqs", queue))
             .with_attributes(&[("RawMessageDelivery", &is_raw)]);
         Ok(subscription_arn(&self.sns(form).await?))
     }
@@ -177,10 +175,8 @@ impl<'a> Tenant<'a> {
     pub async fn subscribe_webhook(&self, behaviour: Behaviour) -> Webhook {
         let endpoints = &self.fixture.site.endpoints;
         let port = endpoints.add(behaviour);
-        let form = self
-            .form("Subscribe", TOPIC)
-            .with("Protocol", "http")
-            .with("Endpoint", &format!("http://127.0.0.1:{port}/"))
+        let url = format!("http://127.0.0.1:{port}/");
+        let form = subscription(&self.arn("sns", TOPIC), &url)
             .with_attributes(&[("RawMessageDelivery", "true")]);
         self.sns(form).await.expect("the endpoint is allowed");
         let body = eventually("no confirmation arrives", async || {
