@@ -1,31 +1,12 @@
 // Blocked groups of a FIFO queue are listed, and their messages released or moved by force.
 
 import assert from "node:assert/strict";
-import { after, afterEach, before, beforeEach, test } from "node:test";
-import { SHOW_MS, intercept, runCopied, startBrowser, startServer } from "./support.js";
+import { test } from "node:test";
+import { CLIPBOARD, open, page, server, usePage, useServer } from "./fixture.js";
+import { intercept, runCopied } from "./support.js";
 
-/** @type {Awaited<ReturnType<typeof startServer>>} */
-let server;
-/** @type {import("playwright-core").Browser} */
-let browser;
-/** @type {import("playwright-core").Page} */
-let page;
-
-before(async () => {
-  [server, browser] = await Promise.all([startServer(), startBrowser()]);
-});
-
-beforeEach(async () => {
-  page = await browser.newPage({ permissions: ["clipboard-read", "clipboard-write"] });
-  page.setDefaultTimeout(SHOW_MS);
-});
-
-afterEach(() => page.close());
-
-after(async () => {
-  await browser?.close();
-  await server?.stop();
-});
+useServer();
+usePage(CLIPBOARD);
 
 const grid = () => page.getByRole("grid", { name: "Blocked groups" });
 
@@ -60,7 +41,7 @@ async function fill(queue, groups) {
 /** @param {string} queue */
 async function openBlocked(queue) {
   await page.goto("about:blank");
-  await page.goto(`${server.url}console/#/queues/000000000000/${queue}?tab=blocked`);
+  await open(`queues/000000000000/${queue}?tab=blocked`);
 }
 
 test("blocked groups are listed with their cause, and users' text stays text", async () => {
@@ -103,7 +84,7 @@ test("the largest groups and their messages name the limit that holds them", asy
     await server.run("SendMessage", { QueueUrl, MessageBody: "job", MessageGroupId });
   }
   await receive(QueueUrl);
-  await page.goto(`${server.url}console/#/queues/000000000000/${QueueUrl}`);
+  await open(`queues/000000000000/${QueueUrl}`);
   await page.getByText("1 in flight per group; rate of 90 per 60 s with a burst of 50.").waitFor();
   await page.locator(".figures div", { hasText: "Held" }).getByText("2").waitFor();
   await page.getByText("held", { exact: true }).first().click();

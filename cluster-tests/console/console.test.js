@@ -1,28 +1,20 @@
 // The console in a real browser: what operators look at and do, with a mouse and without one.
 
 import assert from "node:assert/strict";
-import { after, before, test } from "node:test";
-import { SHOW_MS, intercept, startBrowser, startServer, until } from "./support.js";
+import { test } from "node:test";
+import { browser, server, useServer } from "./fixture.js";
+import { SHOW_MS, intercept, until } from "./support.js";
 
 /** @typedef {import("playwright-core").Page} Page */
 
 const MANY = 10_000;
 
-/** @type {Awaited<ReturnType<typeof startServer>>} */
-let server;
-/** @type {import("playwright-core").Browser} */
-let browser;
+useServer({ prepare });
 
-before(async () => {
-  [server, browser] = await Promise.all([startServer(), startBrowser()]);
+async function prepare() {
   await createQueue("orders");
   await send("orders", '{"order":12345678901234567890}');
-});
-
-after(async () => {
-  await browser?.close();
-  await server?.stop();
-});
+}
 
 /**
  * @param {string} name

@@ -1,44 +1,13 @@
 // The pages that show why a schedule did not fire, or an event did not arrive.
 
 import assert from "node:assert/strict";
-import { after, afterEach, before, beforeEach, test } from "node:test";
+import { test } from "node:test";
 import { contrasts } from "./contrast.js";
-import { SHOW_MS, runCopied, startBrowser, startServer } from "./support.js";
+import { CLIPBOARD, MARKUP, open, page, server, usePage, useServer } from "./fixture.js";
+import { runCopied } from "./support.js";
 
-const MARKUP = "<img src=x onerror=alert(1)>";
-
-/** @type {Awaited<ReturnType<typeof startServer>>} */
-let server;
-/** @type {import("playwright-core").Browser} */
-let browser;
-/** @type {import("playwright-core").Page} */
-let page;
-/** @type {string[]} */
-let errors;
-
-before(async () => {
-  [server, browser] = await Promise.all([startServer(), startBrowser()]);
-});
-
-beforeEach(async () => {
-  page = await browser.newPage({ permissions: ["clipboard-read", "clipboard-write"] });
-  page.setDefaultTimeout(SHOW_MS);
-  errors = [];
-  page.on("pageerror", (error) => errors.push(error.message));
-});
-
-afterEach(async () => {
-  await page.close();
-  assert.deepEqual(errors, []);
-});
-
-after(async () => {
-  await browser?.close();
-  await server?.stop();
-});
-
-/** @param {string} address */
-const open = (address) => page.goto(`${server.url}console/#/${address}`);
+useServer();
+usePage(CLIPBOARD);
 
 /**
  * @param {string} name of the table

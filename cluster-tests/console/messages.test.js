@@ -2,31 +2,12 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
-import { after, afterEach, before, beforeEach, test } from "node:test";
-import { SHOW_MS, intercept, runCopied, startBrowser, startServer } from "./support.js";
+import { test } from "node:test";
+import { CLIPBOARD, open, page, server, usePage, useServer } from "./fixture.js";
+import { intercept, runCopied } from "./support.js";
 
-/** @type {Awaited<ReturnType<typeof startServer>>} */
-let server;
-/** @type {import("playwright-core").Browser} */
-let browser;
-/** @type {import("playwright-core").Page} */
-let page;
-
-before(async () => {
-  [server, browser] = await Promise.all([startServer(), startBrowser()]);
-});
-
-beforeEach(async () => {
-  page = await browser.newPage({ permissions: ["clipboard-read", "clipboard-write"] });
-  page.setDefaultTimeout(SHOW_MS);
-});
-
-afterEach(() => page.close());
-
-after(async () => {
-  await browser?.close();
-  await server?.stop();
-});
+useServer();
+usePage(CLIPBOARD);
 
 /**
  * Creates a queue with messages and shows it.
@@ -37,7 +18,7 @@ after(async () => {
 async function openQueue(queue, messages) {
   await server.run("CreateQueue", { QueueName: queue });
   for (const message of messages) await server.run("SendMessage", { QueueUrl: queue, ...message });
-  await page.goto(`${server.url}console/#/queues/000000000000/${queue}`);
+  await open(`queues/000000000000/${queue}`);
   await summary().getByText("message").waitFor();
 }
 
@@ -123,7 +104,7 @@ test("all pages of the queue list are shown", async () => {
     const input = { ...route.request().postDataJSON(), MaxResults: 1 };
     await route.continue({ postData: JSON.stringify(input) });
   });
-  await page.goto(`${server.url}console/#/queues/000000000000`);
+  await open("queues/000000000000");
   await page.getByRole("grid").getByText("page-1").waitFor();
   assert.ok(await page.getByRole("grid").getByText("page-2").isVisible());
   assert.ok(await page.getByText("Only the first").isHidden());

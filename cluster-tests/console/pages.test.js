@@ -1,25 +1,18 @@
 // What holds for every page, and the pages that an operator opens during an incident.
 
 import assert from "node:assert/strict";
-import { after, afterEach, before, beforeEach, test } from "node:test";
+import { beforeEach, test } from "node:test";
+import { MARKUP, errors, open, page, server, usePage, useServer } from "./fixture.js";
 import { checkLegible, everyPage } from "./pages.js";
-import { SHOW_MS, intercept, startBrowser, startServer } from "./support.js";
+import { intercept } from "./support.js";
 
-const MARKUP = "<img src=x onerror=alert(1)>";
 const LONG = "w".repeat(60);
 const QUEUE = `queues/000000000000/${LONG}.fifo`;
 
-/** @type {Awaited<ReturnType<typeof startServer>>} */
-let server;
-/** @type {import("playwright-core").Browser} */
-let browser;
-/** @type {import("playwright-core").Page} */
-let page;
-/** @type {string[]} */
-let errors;
+useServer({ prepare });
+usePage({ hasTouch: true, timezoneId: "Asia/Kathmandu" });
 
-before(async () => {
-  [server, browser] = await Promise.all([startServer(), startBrowser()]);
+async function prepare() {
   const queue = `${LONG}.fifo`;
   await server.run("CreateQueue", {
     QueueName: queue,
@@ -35,31 +28,14 @@ before(async () => {
   await server.api("POST", "tenants", { name: LONG, plan: LONG });
   const Attributes = { ScheduleExpression: "rate(1 day)", Target: LONG, Input: MARKUP };
   await server.run("CreateSchedule", { Name: LONG, Attributes });
-});
+}
 
-beforeEach(async () => {
-  page = await browser.newPage({ hasTouch: true, timezoneId: "Asia/Kathmandu" });
-  page.setDefaultTimeout(SHOW_MS);
-  errors = [];
-  page.on("pageerror", (error) => errors.push(error.message));
+beforeEach(() => {
   page.on(
     "console",
     (line) => line.text().includes("Content Security Policy") && errors.push(line.text()),
   );
 });
-
-afterEach(async () => {
-  await page.close();
-  assert.deepEqual(errors, []);
-});
-
-after(async () => {
-  await browser?.close();
-  await server?.stop();
-});
-
-/** @param {string} address */
-const open = (address) => page.goto(`${server.url}console/#/${address}`);
 
 test("every page is legible in light and dark, and fits a phone", async () => {
   let pages = 0;

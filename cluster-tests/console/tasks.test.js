@@ -2,39 +2,27 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { after, afterEach, before, beforeEach, test } from "node:test";
+import { beforeEach, test } from "node:test";
+import { CLIPBOARD, MARKUP, page, server, temporaryFile, usePage, useServer } from "./fixture.js";
 import { checkLegible } from "./pages.js";
-import { SHOW_MS, intercept, runCopied, startBrowser, startServer, until } from "./support.js";
+import { intercept, runCopied, until } from "./support.js";
 
 /** @typedef {import("playwright-core").Route} Route */
 
-const MARKUP = "<img src=x onerror=alert(1)>";
 const [ACME, CONFIGURED, UNKNOWN] = ["111111111111", "222222222222", "333333333333"];
 
-let folder = "";
-/** @type {Awaited<ReturnType<typeof startServer>>} */
-let server;
-/** @type {import("playwright-core").Browser} */
-let browser;
-/** @type {import("playwright-core").Page} */
-let page;
-/** @type {string[]} */
-let errors;
 /** Handles the next request, other than a GET, whose URL has this end. @type {[string, (route: Route) => Promise<void>] | null} */
 let fault;
 
-before(async () => {
-  folder = await mkdtemp(join(tmpdir(), "hikyaku-console-"));
-  const variables = {
-    HIKYAKU_AUTH_SEALING_KEY_FILE: join(folder, "sealing-key"),
-    HIKYAKU_AUTH_ACCEPT_ANY_CREDENTIALS: "false",
-    HIKYAKU_AUTH_KEYS: `${CONFIGURED}:CONFIGUREDKEY0000001:${randomBytes(20).toString("hex")}`,
-  };
-  await writeFile(variables.HIKYAKU_AUTH_SEALING_KEY_FILE, randomBytes(64).toString("hex"));
-  [server, browser] = await Promise.all([startServer(variables), startBrowser()]);
+const variables = {
+  HIKYAKU_AUTH_SEALING_KEY_FILE: temporaryFile(randomBytes(64).toString("hex")),
+  HIKYAKU_AUTH_ACCEPT_ANY_CREDENTIALS: "false",
+  HIKYAKU_AUTH_KEYS: `${CONFIGURED}:CONFIGUREDKEY0000001:${randomBytes(20).toString("hex")}`,
+};
+useServer({ variables, prepare });
+usePage({ ...CLIPBOARD, timezoneId: "Asia/Tokyo" });
+
+async function prepare() {
   for (const plan of ["starter", "team", "scale"]) {
     await server.api("PUT", `plans/${plan}`, { limits: { stored_bytes: 2 ** 30 } });
   }
@@ -43,16 +31,10 @@ before(async () => {
   for (const QueueName of ["orders", "failed"]) await run("CreateQueue", { QueueName, Attributes });
   await run("CreateTopic", { Name: "shared" });
   await run("Subscribe", { Topic: "shared", Endpoint: "orders" });
-});
+}
 
 beforeEach(async () => {
-  page = await browser.newPage({
-    permissions: ["clipboard-read", "clipboard-write"],
-    timezoneId: "Asia/Tokyo",
-  });
-  page.setDefaultTimeout(SHOW_MS);
-  [errors, fault] = [[], null];
-  page.on("pageerror", (error) => errors.push(error.message));
+  fault = null;
   await intercept(page, "**/{v1,api}/**", (route) => {
     const request = route.request();
     if (!fault || request.method() === "GET" || !request.url().endsWith(fault[0]))
@@ -61,17 +43,6 @@ beforeEach(async () => {
     fault = null;
     return handle(route);
   });
-});
-
-afterEach(async () => {
-  await page.close();
-  assert.deepEqual(errors, []);
-});
-
-after(async () => {
-  await browser?.close();
-  await server?.stop();
-  await rm(folder, { recursive: true });
 });
 
 /** @type {(action: string, input: object) => Promise<any>} */

@@ -2,36 +2,23 @@
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
-import { mkdtemp, rm, writeFile } from "node:fs/promises";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
-import { after, afterEach, before, beforeEach, test } from "node:test";
+import { test } from "node:test";
 import { contrasts } from "./contrast.js";
-import { SHOW_MS, intercept, runCopied, startBrowser, startServer, until } from "./support.js";
+import { CLIPBOARD, MARKUP, page, server, temporaryFile, usePage, useServer } from "./fixture.js";
+import { intercept, runCopied, until } from "./support.js";
 
 const TOKEN = "a-token-that-only-this-test-knows-0123456789";
-const MARKUP = "<img src=x onerror=alert(1)>";
 const [ACME, GLOBEX] = ["111111111111", "222222222222"];
 
-let folder = "";
-/** @type {Awaited<ReturnType<typeof startServer>>} */
-let server;
-/** @type {import("playwright-core").Browser} */
-let browser;
-/** @type {import("playwright-core").Page} */
-let page;
-/** @type {string[]} */
-let errors;
+const tokenFile = temporaryFile(TOKEN);
+const variables = {
+  HIKYAKU_ADMIN_TOKEN_FILE: tokenFile,
+  HIKYAKU_AUTH_SEALING_KEY_FILE: temporaryFile(randomBytes(64).toString("hex")),
+};
+useServer({ variables, token: TOKEN, prepare });
+usePage(CLIPBOARD);
 
-before(async () => {
-  folder = await mkdtemp(join(tmpdir(), "hikyaku-console-"));
-  await writeFile(join(folder, "token"), TOKEN);
-  await writeFile(join(folder, "sealing-key"), randomBytes(64).toString("hex"));
-  const variables = {
-    HIKYAKU_ADMIN_TOKEN_FILE: join(folder, "token"),
-    HIKYAKU_AUTH_SEALING_KEY_FILE: join(folder, "sealing-key"),
-  };
-  [server, browser] = await Promise.all([startServer(variables, TOKEN), startBrowser()]);
+async function prepare() {
   await server.api("PUT", "plans/starter", { limits: { queues: 5, stored_bytes: 2 ** 20 } });
   const labels = { customer: "cus_Nx12" };
   await server.api("POST", "tenants", { name: "acme", id: ACME, plan: "starter", labels });
@@ -43,25 +30,7 @@ before(async () => {
   await server.run("SendMessage", { QueueUrl: "orders", MessageBody: "for globex" }, GLOBEX);
   const key = { description: MARKUP, send: "orders-*", expires_at: "2099-06-15T12:00:00Z" };
   await server.api("POST", "tenants/acme/keys", key);
-});
-
-beforeEach(async () => {
-  page = await browser.newPage({ permissions: ["clipboard-read", "clipboard-write"] });
-  page.setDefaultTimeout(SHOW_MS);
-  errors = [];
-  page.on("pageerror", (error) => errors.push(error.message));
-});
-
-afterEach(async () => {
-  await page.close();
-  assert.deepEqual(errors, []);
-});
-
-after(async () => {
-  await browser?.close();
-  await server?.stop();
-  await rm(folder, { recursive: true });
-});
+}
 
 /**
  * @param {string} address
@@ -84,10 +53,7 @@ const section = (name) => page.getByRole("region", { name, exact: true });
 
 /** @param {string} name */
 const copied = (name) =>
-  runCopied(page, `section[aria-label="${name}"]`, {
-    tenant: ACME,
-    tokenFile: join(folder, "token"),
-  });
+  runCopied(page, `section[aria-label="${name}"]`, { tenant: ACME, tokenFile });
 
 const links = () => page.getByRole("navigation").getByRole("link").allTextContents();
 

@@ -1,45 +1,15 @@
 // The list of topics, and the page that shows what became of a topic's messages.
 
 import assert from "node:assert/strict";
-import { after, afterEach, before, beforeEach, test } from "node:test";
+import { test } from "node:test";
 import { contrasts } from "./contrast.js";
-import { SHOW_MS, intercept, runCopied, startBrowser, startServer } from "./support.js";
+import { CLIPBOARD, MARKUP, open, page, server, usePage, useServer } from "./fixture.js";
+import { intercept, runCopied } from "./support.js";
 
 const TENANT = "000000000000";
-const MARKUP = "<img src=x onerror=alert(1)>";
 
-/** @type {Awaited<ReturnType<typeof startServer>>} */
-let server;
-/** @type {import("playwright-core").Browser} */
-let browser;
-/** @type {import("playwright-core").Page} */
-let page;
-/** @type {string[]} */
-let errors;
-
-before(async () => {
-  [server, browser] = await Promise.all([startServer(), startBrowser()]);
-});
-
-beforeEach(async () => {
-  page = await browser.newPage({ permissions: ["clipboard-read", "clipboard-write"] });
-  page.setDefaultTimeout(SHOW_MS);
-  errors = [];
-  page.on("pageerror", (error) => errors.push(error.message));
-});
-
-afterEach(async () => {
-  await page.close();
-  assert.deepEqual(errors, []);
-});
-
-after(async () => {
-  await browser?.close();
-  await server?.stop();
-});
-
-/** @param {string} address */
-const open = (address) => page.goto(`${server.url}console/#/${address}`);
+useServer();
+usePage(CLIPBOARD);
 
 /** @param {string} queue */
 const queueArn = (queue, tenant = TENANT) => `arn:aws:sqs:us-east-1:${tenant}:${queue}`;
