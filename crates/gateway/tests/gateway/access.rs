@@ -1,10 +1,9 @@
 //! Authentication: signed and unsigned requests, and those with a wrong signature.
 
-use std::io::Write;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
 
-use hikyaku_gateway::Access;
+use hikyaku_gateway::{Access, GatewayConfig};
 use hikyaku_sqs::action::Action;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -13,10 +12,10 @@ use tracing_subscriber::filter::{LevelFilter, Targets};
 use tracing_subscriber::fmt::MakeWriter;
 use tracing_subscriber::layer::{Layer, SubscriberExt};
 
-use crate::harness::{Setup, TestServer};
+use crate::harness::TestServer;
 use crate::signers::{
     ALICE, BOB, FixedClock, HOST, Signer, ask, code, form_request, json_request, now, send,
-    server_with_keys,
+    send_signed, server_with_keys,
 };
 
 #[tokio::test(crate = "seeded")]
@@ -126,11 +125,7 @@ async fn a_wrong_signature_is_refused() {
 async fn the_region_of_a_signature_is_checked_with_strict_region() {
     let region = Some("eu-south-2".to_owned());
     let access = Access::of_keys([ALICE.key()], region, Arc::new(FixedClock));
-    let setup = Setup {
-        access,
-        ..Setup::default()
-    };
-    let server = TestServer::start_as(setup).await;
+    let server = TestServer::start_guarded(access, GatewayConfig::default()).await;
     let mut client = server.client().await;
     let answer = ask(&mut client, ALICE, "ListQueues", json!({})).await;
     assert_eq!(code(&answer), (403, "SignatureDoesNotMatch"));
@@ -164,9 +159,8 @@ async fn get_caller_identity_gives_the_account() {
     let server = server_with_keys().await;
     let mut client = server.client().await;
     let form = "Action=GetCallerIdentity&Version=2011-06-15";
-    let mut request = form_request(form);
-    BOB.sign("sts", now(), &mut request);
-    let answer = send(&mut client, request).await;
+    let request = form_request(form);
+    let answer = send_signed(&mut client, BOB, "sts", request).await;
     assert_eq!(answer.status, 200, "{answer:?}");
     assert!(
         answer.body.contains("<Account>123456789012</Account>"),
@@ -178,18 +172,16 @@ async fn get_caller_identity_gives_the_account() {
         ("sqs", form),
         ("sts", "Action=ListQueues&Version=2012-11-05"),
     ] {
-        let mut request = form_request(form);
-        BOB.sign(service, now(), &mut request);
-        let answer = send(&mut client, request).await;
+        let request = form_request(form);
+        let answer = send_signed(&mut client, BOB, service, request).await;
         assert_eq!(answer.status, 403, "{service} for {form}");
         assert!(
             answer.body.contains("<Code>SignatureDoesNotMatch</Code>"),
             "{answer:?}"
         );
     }
-    let mut request = json_request("ListQueues", &json!({}));
-    BOB.sign("sts", now(), &mut request);
-    let answer = send(&mut client, request).await;
+    let request = json_request("ListQueues", &json!({}));
+    let answer = send_signed(&mut client, BOB, "sts", request).await;
     assert_eq!(code(&answer), (403, "SignatureDoesNotMatch"));
 
     let open = TestServer::start().await;
@@ -201,34 +193,13 @@ async fn get_caller_identity_gives_the_account() {
 }
 
 /// The log output of the test.
-#[derive(Clone, Default)]
-struct Logged(Arc<Mutex<Vec<u8>>>);
-
-impl Write for Logged {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0.lock().unwrap().extend_from_slice(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
-    }
-}
-
-impl<'a> MakeWriter<'a> for Logged {
-    type Writer = Self;
-
-    fn make_writer(&'a self) -> Self {
-        self.clone()
-    }
-}
+static LOGGED: Mutex<Vec<u8>> = Mutex::new(Vec::new());
 
 #[tokio::test(crate = "seeded")]
 async fn secrets_are_in_no_log_metric_or_answer() {
-    let logged = Logged::default();
     // Set for the whole process: tracing caches for each place in the code whether its events are wanted, and a thread of
     // another test may be the first to reach it.
-    let lines = tracing_subscriber::fmt::layer().with_writer(logged.clone());
+    let lines = tracing_subscriber::fmt::layer().with_writer(|| LOGGED.make_writer());
     let wanted = Targets::new()
         .with_default(LevelFilter::TRACE)
         .with_target("openraft", LevelFilter::INFO);
@@ -255,7 +226,7 @@ async fn secrets_are_in_no_log_metric_or_answer() {
         told.push_str(&format!("{answer:?}"));
     }
     told.push_str(&client.get("/metrics").await.body);
-    let logged = String::from_utf8(logged.0.lock().unwrap().clone()).unwrap();
+    let logged = String::from_utf8(LOGGED.lock().unwrap().clone()).unwrap();
     assert!(logged.contains("authentication failed"), "{logged}");
     let planted = [ALICE.secret, BOB.secret, BOB.token.unwrap()];
     for planted in planted

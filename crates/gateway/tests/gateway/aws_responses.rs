@@ -3,8 +3,8 @@
 use serde_json::json;
 
 use crate::harness::TestServer;
-use crate::signers::{ALICE, code, form_request, json_request, now, send, server_with_keys};
-use crate::tenant_isolation::{act, create};
+use crate::signers::{ALICE, act, code, form_request, json_request, now, send, server_with_keys};
+use crate::tenant_isolation::create;
 use crate::unsigned::server_for_everyone;
 
 #[tokio::test(crate = "seeded")]

@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_metadata::Limit;
-use hikyaku_records::AuditQuery;
 use serde_json::{Value, json};
 
 use crate::contract::events::{state, wire};
@@ -188,17 +187,9 @@ async fn changes_are_audited_without_patterns_inputs_and_tag_values() {
         .unwrap_err();
     tokio::time::sleep(Duration::from_secs(5)).await;
 
-    let query = AuditQuery {
-        range_ms: 0..u64::MAX,
-        cursor: None,
-        limit: 100,
-    };
-    let page = fixture
-        .0
-        .records
-        .read_audit_log(&query, |record| record.action.starts_with("events:"));
+    let records = fixture.audited(|record| record.action.starts_with("events:"));
     let mut found = Vec::new();
-    for record in page.await.unwrap().records {
+    for record in records.await {
         assert_eq!(record.details["bus"], "x");
         assert!(!format!("{record:?}").contains("secret"), "{record:?}");
         found.push(format!("{} {}", record.action, record.outcome.unwrap()));

@@ -1,26 +1,22 @@
 //! Fair shares among tenants without any configured tenant limit: connections, body memory and turns.
 
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hikyaku_gateway::{Access, GatewayConfig, GatewayLimits};
+use hikyaku_gateway::GatewayLimits;
 use hikyaku_storage::LogConfig;
 use serde_json::{Value, json};
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
 use tokio::time::{Instant, sleep};
 
-use crate::harness::{Client, Setup, TestServer};
-use crate::signers::{ALICE, BOB, FixedClock, Signer, ask, code, json_request, now};
+use crate::harness::{Setup, TestServer, limited};
+use crate::signers::{ALICE, BOB, Signer, act, ask, code, json_request, keys_of, now};
 
 /// A server on which both tenants have a queue `orders`, and no connection is open.
 async fn server_with(limits: GatewayLimits) -> TestServer {
     let server = TestServer::start_as(Setup {
-        access: Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock)),
-        config: GatewayConfig {
-            limits,
-            ..GatewayConfig::default()
-        },
+        access: keys_of(&[ALICE, BOB]),
+        config: limited(limits),
         log: LogConfig {
             segment_bytes: 1 << 20,
             max_entry_bytes: 256 << 10,
@@ -41,12 +37,6 @@ async fn server_with(limits: GatewayLimits) -> TestServer {
 /// The paused clock moves only once all tasks wait.
 async fn wait_until_idle() {
     sleep(Duration::from_millis(100)).await;
-}
-
-async fn act(client: &mut Client, signer: Signer, action: &str, members: Value) -> Value {
-    let answer = ask(client, signer, action, members).await;
-    assert_eq!(answer.status, 200, "{action}: {answer:?}");
-    serde_json::from_str(&answer.body).unwrap()
 }
 
 fn message(bytes: usize) -> Value {
@@ -83,12 +73,6 @@ async fn write(
     io
 }
 
-async fn metric(client: &mut Client, name: &str) -> f64 {
-    let page = client.get("/metrics").await.body;
-    let value = page.lines().find_map(|line| line.strip_prefix(name));
-    value.unwrap().trim().parse().unwrap()
-}
-
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_poll_ends_early_to_make_room_for_another_tenant() {
     for (connections, connections_per_address) in [(4, 99), (99, 4)] {
@@ -117,10 +101,7 @@ async fn a_long_poll_ends_early_to_make_room_for_another_tenant() {
         assert!(response.contains("connection: close\r\n"), "{response}");
         let open = server.gateway.connections_by_tenant();
         assert_eq!(open, [(ALICE.key().0, 3), (BOB.key().0, 1)]);
-        assert_eq!(
-            metric(&mut bob, "hikyaku_connections_evicted_total").await,
-            1.0
-        );
+        assert_eq!(bob.metric("hikyaku_connections_evicted_total").await, 1.0);
         assert_eq!(
             server.gateway.ended_polls(),
             0,
@@ -158,7 +139,7 @@ async fn excess_long_polls_are_throttled_and_evict_none() {
     }
     let mut bob = server.client().await;
     act(&mut bob, BOB, "ReceiveMessage", poll(1)).await;
-    let evicted = metric(&mut bob, "hikyaku_connections_evicted_total").await;
+    let evicted = bob.metric("hikyaku_connections_evicted_total").await;
     assert_eq!(evicted, 0.0);
 }
 
@@ -206,7 +187,7 @@ async fn slow_consumers_leave_body_memory_for_another_tenant() {
     }
     sleep(Duration::from_secs(2)).await;
 
-    let held = metric(&mut alice, "hikyaku_body_memory_bytes").await;
+    let held = alice.metric("hikyaku_body_memory_bytes").await;
     assert!(held > BODIES_BYTES as f64 * 0.8, "{held}");
     let answer = ask(&mut alice, ALICE, "ReceiveMessage", poll(0)).await;
     assert_eq!(code(&answer), (403, "RequestThrottled"));
@@ -230,11 +211,11 @@ async fn incomplete_requests_with_a_tenants_key_id_take_neither_its_memory_nor_a
         slow.push(write(&server, wrong_secret, "SendMessage", &large, MESSAGE_BYTES).await);
     }
 
-    let held = metric(&mut bob, "hikyaku_body_memory_bytes").await;
+    let held = bob.metric("hikyaku_body_memory_bytes").await;
     assert!(held > BODIES_BYTES as f64 * 0.8, "{held}");
     act(&mut bob, BOB, "SendMessage", large).await;
     assert_eq!(
-        metric(&mut bob, "hikyaku_fair_queue_wait_seconds_total").await,
+        bob.metric("hikyaku_fair_queue_wait_seconds_total").await,
         0.0
     );
 }
@@ -248,7 +229,7 @@ async fn a_burst_of_long_polls_waits_for_turns_and_another_tenant_does_not() {
     }));
     let quiet = async {
         sleep(Duration::from_millis(1)).await;
-        let waiting = metric(&mut bob, "hikyaku_fair_queue_requests").await;
+        let waiting = bob.metric("hikyaku_fair_queue_requests").await;
         act(
             &mut bob,
             BOB,
@@ -257,12 +238,9 @@ async fn a_burst_of_long_polls_waits_for_turns_and_another_tenant_does_not() {
         )
         .await;
         assert!(waiting > 0.0);
-        assert_eq!(
-            metric(&mut bob, "hikyaku_fair_queue_requests").await,
-            waiting
-        );
+        assert_eq!(bob.metric("hikyaku_fair_queue_requests").await, waiting);
         wait_until_idle().await;
-        assert_eq!(metric(&mut bob, "hikyaku_fair_queue_requests").await, 0.0);
+        assert_eq!(bob.metric("hikyaku_fair_queue_requests").await, 0.0);
     };
     let (polls, ()) = tokio::join!(polls, quiet);
     assert!(polls.iter().all(|it| *it == json!({})));

@@ -1,26 +1,21 @@
 //! Guards that must not fail open: headers that are not ASCII, requests of web pages, and idle connections.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_gateway::{Access, GatewayConfig, GatewayLimits};
+use hikyaku_gateway::{GatewayConfig, GatewayLimits};
 use http::HeaderValue;
 use serde_json::json;
 use tokio::io::AsyncWriteExt;
 
-use crate::harness::{Setup, TestServer};
-use crate::signers::{ALICE, FixedClock, json_request, now, send};
+use crate::harness::{TestServer, limited};
+use crate::signers::{ALICE, act, json_request, keys_of, now, send};
 
 async fn behind_proxy() -> TestServer {
-    TestServer::start_as(Setup {
-        config: GatewayConfig {
-            trusted_proxies: vec!["127.0.0.1".parse().unwrap()],
-            ..GatewayConfig::default()
-        },
-        access: Access::of_keys([ALICE.key()], None, Arc::new(FixedClock)),
-        ..Setup::default()
-    })
-    .await
+    let config = GatewayConfig {
+        trusted_proxies: vec!["127.0.0.1".parse().unwrap()],
+        ..GatewayConfig::default()
+    };
+    TestServer::start_guarded(keys_of(&[ALICE]), config).await
 }
 
 #[tokio::test(crate = "seeded")]
@@ -39,9 +34,7 @@ async fn a_deny_holds_for_headers_that_are_not_ascii() {
         deny(json!({ "Bool": { "aws:SecureTransport": "true" } })),
     ] });
     let members = json!({ "QueueName": "orders", "Attributes": { "Policy": policy.to_string() } });
-    let mut create = json_request("CreateQueue", &members);
-    ALICE.sign("sqs", now(), &mut create);
-    assert_eq!(send(&mut proxy, create).await.status, 200);
+    act(&mut proxy, ALICE, "CreateQueue", members).await;
     let url = format!("http://localhost/{}/orders", ALICE.tenant);
     for (name, value, status) in [
         ("x-forwarded-for", "é, 203.0.113.8".as_bytes(), 200),
@@ -120,11 +113,7 @@ async fn idle_unauthenticated_connections_give_way_at_each_limit() {
             ..usual()
         },
     ] {
-        let config = GatewayConfig {
-            limits,
-            ..GatewayConfig::default()
-        };
-        let server = TestServer::start_with(config).await;
+        let server = TestServer::start_with(limited(limits)).await;
         let (mut authenticated, _) = server.client_with_queue().await;
         let mut idle: Vec<_> = (0..8).map(|_| server.connect()).collect();
         for connection in &mut idle {
@@ -149,9 +138,7 @@ async fn an_invalid_forwarded_address_satisfies_no_address_restriction() {
             "Condition": { operator: { "aws:SourceIp": network } },
         }] });
         let members = json!({ "QueueName": name, "Attributes": { "Policy": policy.to_string() } });
-        let mut create = json_request("CreateQueue", &members);
-        ALICE.sign("sqs", now(), &mut create);
-        assert_eq!(send(&mut proxy, create).await.status, 200);
+        act(&mut proxy, ALICE, "CreateQueue", members).await;
         let url = format!("http://localhost/{}/{name}", ALICE.tenant);
         let members = json!({ "QueueUrl": url, "MessageBody": "a" });
         for (action, value, status) in [

@@ -7,8 +7,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use hikyaku_cluster::{Clock, Node};
 use hikyaku_delivery::Delivery;
-use hikyaku_gateway::{Access, Gateway, GatewayConfig, Listener, MetricsSource};
-use hikyaku_raft::Net;
+use hikyaku_gateway::{Access, Gateway, GatewayConfig, GatewayLimits, Listener, MetricsSource};
 use hikyaku_records::Records;
 use hikyaku_storage::{LogConfig, SimDisk};
 use hikyaku_test_node::{NodeBuilder, PausedClock};
@@ -18,7 +17,7 @@ use hyper::client::conn::http1::{SendRequest, handshake};
 use hyper_util::rt::TokioIo;
 use rustls::ServerConfig;
 use serde_json::{Value, json};
-use tokio::io::{AsyncRead, AsyncWrite, DuplexStream};
+use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt, DuplexStream};
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinHandle;
 
@@ -48,6 +47,14 @@ impl Default for Setup {
             metrics: None,
             clock: PausedClock::start(),
         }
+    }
+}
+
+/// The default configuration with other limits.
+pub fn limited(limits: GatewayLimits) -> GatewayConfig {
+    GatewayConfig {
+        limits,
+        ..GatewayConfig::default()
     }
 }
 
@@ -83,8 +90,13 @@ impl TestServer {
     }
 
     pub async fn start_with(config: GatewayConfig) -> Self {
+        Self::start_guarded(Access::anyone(), config).await
+    }
+
+    pub async fn start_guarded(access: Access, config: GatewayConfig) -> Self {
         let setup = Setup {
             config,
+            access,
             ..Setup::default()
         };
         Self::start_as(setup).await
@@ -145,6 +157,18 @@ impl TestServer {
         client
     }
 
+    /// Writes a receive to a new connection, and reads nothing.
+    pub async fn receive_without_reading(&self, members: Value) -> DuplexStream {
+        let (mut io, body) = (self.connect(), members.to_string());
+        let request = format!(
+            "POST / HTTP/1.1\r\nHost: h\r\nX-Amz-Target: AmazonSQS.ReceiveMessage\r\n\
+             Content-Length: {}\r\n\r\n{body}",
+            body.len()
+        );
+        io.write_all(request.as_bytes()).await.unwrap();
+        io
+    }
+
     /// Whether new connections are accepted.
     pub fn accepts(&self) -> bool {
         !self.connect.is_closed()
@@ -171,6 +195,17 @@ pub struct Answer {
     pub status: u16,
     pub headers: http::HeaderMap,
     pub body: String,
+}
+
+impl Answer {
+    /// The JSON output of an action that has to succeed, or null.
+    pub fn output(&self, action: &str) -> Value {
+        assert_eq!(self.status, 200, "{action}: {self:?}");
+        if self.body.is_empty() {
+            return Value::Null;
+        }
+        serde_json::from_str(&self.body).unwrap()
+    }
 }
 
 impl Client {
@@ -200,6 +235,13 @@ impl Client {
         self.send(http::Request::get(path), "").await
     }
 
+    /// The value of a series of `/metrics`.
+    pub async fn metric(&mut self, series: &str) -> f64 {
+        let (page, prefix) = (self.get("/metrics").await.body, format!("{series} "));
+        let value = page.lines().find_map(|line| line.strip_prefix(&prefix));
+        value.expect(series).parse().unwrap()
+    }
+
     /// Sends a request for an action.
     pub async fn ask(&mut self, action: &str, members: Value) -> Answer {
         let request = http::Request::post("/")
@@ -211,12 +253,7 @@ impl Client {
 
     /// The output of an action that succeeds, or null.
     pub async fn act(&mut self, action: &str, members: Value) -> Value {
-        let answer = self.ask(action, members).await;
-        assert_eq!(answer.status, 200, "{action}: {answer:?}");
-        if answer.body.is_empty() {
-            return Value::Null;
-        }
-        serde_json::from_str(&answer.body).unwrap()
+        self.ask(action, members).await.output(action)
     }
 
     /// Status, query code and message of an action that fails.

@@ -3,12 +3,13 @@
 use std::num::NonZeroU32;
 use std::time::Duration;
 
-use hikyaku_metadata::{DEFAULT_PLAN_NAME, Limit, SetPlan, TenantId};
+use hikyaku_metadata::{Limit, TenantId};
 use hikyaku_storage::LogConfig;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use crate::harness::{Client, Setup, TestServer, bodies};
+use crate::tenant_limits::set_limits;
 
 const SIZE: &str = "Hikyaku.MaximumBatchSize";
 const SEND: &str = "SendMessageBatch";
@@ -250,11 +251,7 @@ async fn assert_counts_as_ten_requests(client: &mut Client, action: &str, reques
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_batch_above_the_burst_of_a_plan_leaves_debt() {
     let (server, mut client, url) = start(Setup::default()).await;
-    let plan = SetPlan {
-        name: DEFAULT_PLAN_NAME.to_owned(),
-        limits: Some([(Limit::RequestsPerSecond, 1)].into_iter().collect()),
-    };
-    server.node.set_plan(plan).await.unwrap();
+    set_limits(&server, &[(Limit::RequestsPerSecond, 1)]).await;
     assert_counts_as_ten_requests(&mut client, SEND, numbered(&url, 100)).await;
     assert_counts_as_ten_requests(&mut client, "ReceiveMessage", up_to(&url, 100)).await;
     assert_counts_as_ten_requests(&mut client, DELETE, numbered(&url, 100)).await;

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use hikyaku_gateway::{GatewayConfig, GatewayLimits};
+use hikyaku_gateway::GatewayLimits;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, sleep};
 
-use crate::harness::{Client, TestServer};
+use crate::harness::{Client, TestServer, limited};
 
 /// The head of a request with a body of this length.
 fn head(length: usize) -> String {
@@ -15,13 +15,6 @@ fn head(length: usize) -> String {
         "POST / HTTP/1.1\r\nHost: h\r\nX-Amz-Target: AmazonSQS.ListQueues\r\n\
          Content-Length: {length}\r\n\r\n"
     )
-}
-
-fn limited(limits: GatewayLimits) -> GatewayConfig {
-    GatewayConfig {
-        limits,
-        ..GatewayConfig::default()
-    }
 }
 
 /// Whether `/metrics` has this line.

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use crate::harness::{Answer, Client};
-use crate::signers::{ALICE, BOB, ask, code};
-use crate::tenant_isolation::{act, arn_of, create, server_with_user};
+use crate::signers::{ALICE, BOB, act, ask, code};
+use crate::tenant_isolation::{arn_of, create, server_with_user};
 
 const DENIED: (u16, &str) = (403, "AccessDenied");
 

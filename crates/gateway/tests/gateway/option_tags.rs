@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 
 use crate::flow_control::{CAP, GROUP_CAP, RATE, read, start};
 use crate::harness::Client;
-use crate::signers::{BOB, ask, code};
-use crate::tenant_isolation::{act, server_with_user};
+use crate::signers::{BOB, act, ask, code};
+use crate::tenant_isolation::server_with_user;
 
 const SET: &str = "SetQueueAttributes";
 

@@ -1,13 +1,11 @@
 //! Clients behind a proxy, and web pages of other origins.
 
-use std::sync::Arc;
-
-use hikyaku_gateway::{Access, GatewayConfig};
+use hikyaku_gateway::GatewayConfig;
 use http::HeaderValue;
 use serde_json::{Value, json};
 
-use crate::harness::{Client, Setup, TestServer};
-use crate::signers::{ALICE, BOB, FixedClock, HOST, Signer, code, json_request, now, send};
+use crate::harness::{Client, TestServer};
+use crate::signers::{ALICE, BOB, HOST, Signer, code, json_request, keys_of, now, send};
 
 const PROXY: [u8; 4] = [10, 0, 0, 1];
 
@@ -32,13 +30,7 @@ async fn server_behind_proxy() -> TestServer {
         trusted_proxies: vec!["10.0.0.0/24".parse().unwrap()],
         ..GatewayConfig::default()
     };
-    let access = Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock));
-    TestServer::start_as(Setup {
-        config,
-        access,
-        ..Setup::default()
-    })
-    .await
+    TestServer::start_guarded(keys_of(&[ALICE, BOB]), config).await
 }
 
 #[tokio::test(crate = "seeded")]

@@ -1,29 +1,19 @@
 //! The limits of tenants, and that one tenant does not use up those of another.
 
 use std::num::{NonZeroU32, NonZeroU64};
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hikyaku_gateway::{Access, GatewayConfig, GatewayLimits};
+use hikyaku_gateway::GatewayLimits;
+use hikyaku_test_support::wait::{Wait, retry};
 use serde_json::{Value, json};
-use tokio::time::{Instant, sleep, sleep_until};
+use tokio::time::{Instant, sleep_until};
 
-use crate::harness::{Answer, Client, Setup, TestServer};
-use crate::signers::{ALICE, BOB, FixedClock, Signer, ask, code, form_request, now, send};
+use crate::harness::{Answer, Client, TestServer, limited};
+use crate::signers::{ALICE, BOB, Signer, ask, code, form_request, keys_of, send_signed};
 
 async fn server_with(limits: GatewayLimits) -> TestServer {
-    let access = Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock));
-    let config = GatewayConfig {
-        limits,
-        ..GatewayConfig::default()
-    };
-    TestServer::start_as(Setup {
-        access,
-        config,
-        ..Setup::default()
-    })
-    .await
+    TestServer::start_guarded(keys_of(&[ALICE, BOB]), limited(limits)).await
 }
 
 /// Sends requests of a tenant evenly over ten seconds, and counts those that were answered and throttled.
@@ -97,15 +87,15 @@ fn read(answer: &Answer) -> Value {
 
 /// Repeats a refused send until there is room: other nodes learn of deletes within a second or two.
 async fn until_sent(client: &mut Client, members: Value) {
-    for _ in 0..120 {
+    let sent = Wait::for_secs(120).every_ms(1_000).poll(async || {
         let answer = ask(client, ALICE, "SendMessage", members.clone()).await;
         if answer.status == 200 {
-            return;
+            return Ok(());
         }
         assert_eq!(code(&answer), (403, "OverLimit"));
-        sleep(Duration::from_secs(1)).await;
-    }
-    panic!("no room came back");
+        Err(retry(answer))
+    });
+    sent.await.expect("room comes back");
 }
 
 #[tokio::test(crate = "seeded")]
@@ -149,9 +139,8 @@ async fn a_tenant_over_its_stored_bytes_is_refused_and_receives_and_deletes_go_o
 
     let answer = ask(&mut client, ALICE, "SendMessage", letter("one", 1)).await;
     assert_eq!(code(&answer), (403, "OverLimit"));
-    let mut form = form_request("Action=SendMessage&QueueUrl=one&MessageBody=x");
-    ALICE.sign("sqs", now(), &mut form);
-    let answer = send(&mut client, form).await;
+    let form = form_request("Action=SendMessage&QueueUrl=one&MessageBody=x");
+    let answer = send_signed(&mut client, ALICE, "sqs", form).await;
     assert_eq!(answer.status, 403);
     assert!(answer.body.contains("<Code>OverLimit</Code>"), "{answer:?}");
     let answer = ask(&mut client, BOB, "SendMessage", letter("one", 100)).await;

@@ -4,8 +4,8 @@ use hikyaku_metadata::TenantId;
 use serde_json::{Value, json};
 
 use crate::harness::TestServer;
-use crate::signers::{ALICE, ask, code, json_request, send, server_with_keys};
-use crate::tenant_isolation::{act, create};
+use crate::signers::{ALICE, act, ask, code, json_request, send, server_with_keys};
+use crate::tenant_isolation::create;
 
 const LONDON: &str = "eu-west-2";
 const MUMBAI: &str = "ap-south-1";

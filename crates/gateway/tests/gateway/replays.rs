@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hikyaku_metadata::{Limit, TenantState};
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -79,14 +80,12 @@ impl Queues {
 
     /// The replay of a queue, once it has ended.
     async fn ended(&self, queue: &str) -> Value {
-        for _ in 0..240 {
-            let replay = self.describe(queue).await["Replay"].take();
-            if replay["Status"] != "Running" {
-                return replay;
-            }
-            sleep(Duration::from_millis(250)).await;
-        }
-        panic!("{}", self.describe(queue).await);
+        let ended = Wait::for_secs(60).every_ms(250).poll(async || {
+            let mut described = self.describe(queue).await;
+            retry_unless(described["Replay"]["Status"] != "Running", &described)?;
+            Ok(described["Replay"].take())
+        });
+        ended.await.unwrap()
     }
 
     async fn start_to_copies(&self, mut members: Value) {

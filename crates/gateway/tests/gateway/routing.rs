@@ -2,7 +2,6 @@
 
 use std::time::Duration;
 
-use hikyaku_cluster::StorageCharge;
 use hikyaku_delivery::routing::statistics::{self, BusStatistics};
 use hikyaku_gateway::GatewayConfig;
 use hikyaku_metadata::{Limit, SourceKind};
@@ -59,14 +58,6 @@ async fn statistics_of(fixture: &Fixture, bus: &str) -> BusStatistics {
         .source(SourceKind::Bus, tenant(ALICE), bus)
         .unwrap();
     statistics::of_bus(&fixture.0.delivery, &bus).await
-}
-
-async fn charge(fixture: &Fixture, owner: Signer) -> StorageCharge {
-    let mut sum = StorageCharge::default();
-    for charge in fixture.0.node.storage_of(tenant(owner)).await.into_values() {
-        sum += charge;
-    }
-    sum
 }
 
 /// A server with backlogs of two messages, and the ARN of a queue of Bob, who is at his storage limit.
@@ -205,8 +196,8 @@ async fn a_backlog_counts_for_the_bus_until_its_target_is_removed() {
     put(&fixture, &["r"]).await;
     let charges = async || {
         (
-            charge(&fixture, ALICE).await.backlog,
-            charge(&fixture, BOB).await.inherited,
+            fixture.charge(ALICE).await.backlog,
+            fixture.charge(BOB).await.inherited,
         )
     };
 

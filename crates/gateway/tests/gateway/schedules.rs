@@ -8,7 +8,6 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use hikyaku_cluster::Clock;
 use hikyaku_metadata::Limit;
-use hikyaku_records::AuditQuery;
 use hikyaku_test_node::PausedClock;
 use serde_json::{Value, json};
 use tokio::time::sleep;
@@ -16,7 +15,7 @@ use tokio::time::sleep;
 use crate::contract::outcome::Outcome;
 use crate::contract::scheduler::{steps, wire};
 use crate::harness::{Setup, TestServer};
-use crate::signers::{ALICE, BOB, Signer, now, send};
+use crate::signers::{ALICE, BOB, Signer, now, send, send_signed};
 use crate::tenant_isolation::arn_of;
 use crate::topics::access::{RESTRICTED, restrict};
 use crate::topics::fixture::{Fixture, tenant};
@@ -50,9 +49,8 @@ async fn assert_outcomes(fixture: &Fixture, caller: Signer, rows: &[(&str, &Valu
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_signature_for_another_service_is_rejected() {
     let fixture = Fixture::start().await;
-    let mut request = wire::request("GET", "/schedules", String::new());
-    ALICE.sign("sqs", now(), &mut request);
-    let answer = send(&mut fixture.0.client().await, request).await;
+    let request = wire::request("GET", "/schedules", String::new());
+    let answer = send_signed(&mut fixture.0.client().await, ALICE, "sqs", request).await;
     assert_eq!(answer.headers["x-amzn-errortype"], "SignatureDoesNotMatch");
 }
 
@@ -194,16 +192,9 @@ async fn groups_and_recurring_schedules_are_audited_without_their_input() {
     assert_outcomes(&fixture, ALICE, &rows).await;
     sleep(Duration::from_secs(5)).await;
 
-    let query = AuditQuery {
-        range_ms: 0..u64::MAX,
-        cursor: None,
-        limit: 100,
-    };
-    let page = fixture
-        .0
-        .records
-        .read_audit_log(&query, |record| record.action.starts_with("scheduler:"));
-    let records = page.await.unwrap().records;
+    let records = fixture
+        .audited(|record| record.action.starts_with("scheduler:"))
+        .await;
     assert!(!format!("{records:?}").contains("private"));
     for queue in ["inner", "dead"] {
         assert!(format!("{records:?}").contains(&arn_of(ALICE, queue)));

@@ -145,14 +145,8 @@ async fn a_draining_gateway_still_answers_and_closes_connections() {
 async fn a_poll_of_a_closed_connection_takes_no_message() {
     let server = TestServer::start().await;
     let (mut client, url) = server.client_with_queue().await;
-    let mut gone = server.connect();
-    let body = json!({ "QueueUrl": url, "WaitTimeSeconds": 20 }).to_string();
-    let head = format!(
-        "POST / HTTP/1.1\r\nHost: h\r\nX-Amz-Target: AmazonSQS.ReceiveMessage\r\n\
-         Content-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    gone.write_all(head.as_bytes()).await.unwrap();
+    let poll = json!({ "QueueUrl": url, "WaitTimeSeconds": 20 });
+    let gone = server.receive_without_reading(poll).await;
     tokio::time::sleep(Duration::from_secs(1)).await;
     drop(gone);
     tokio::time::sleep(Duration::from_secs(1)).await;

@@ -8,12 +8,12 @@ use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, si
 use aws_sigv4::sign::v4::SigningParams;
 use hikyaku_aws::sigv4::key::AccessKey;
 use hikyaku_cluster::Clock;
-use hikyaku_gateway::Access;
+use hikyaku_gateway::{Access, GatewayConfig};
 use hikyaku_metadata::TenantId;
 use serde_json::Value;
 use zeroize::Zeroizing;
 
-use crate::harness::{Answer, Client, Setup, TestServer};
+use crate::harness::{Answer, Client, TestServer};
 
 /// The time at which all requests arrive, in seconds since 1970.
 pub const NOW_S: u64 = 1_796_068_800;
@@ -91,13 +91,14 @@ impl Signer {
     }
 }
 
+/// Accepts the keys of these signers at the time [`now`].
+pub fn keys_of(signers: &[Signer]) -> Access {
+    let keys = signers.iter().map(|signer| signer.key());
+    Access::of_keys(keys, None, Arc::new(FixedClock))
+}
+
 pub async fn server_with_keys() -> TestServer {
-    let access = Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock));
-    TestServer::start_as(Setup {
-        access,
-        ..Setup::default()
-    })
-    .await
+    TestServer::start_guarded(keys_of(&[ALICE, BOB]), GatewayConfig::default()).await
 }
 
 pub fn now() -> SystemTime {
@@ -130,14 +131,28 @@ pub async fn send(client: &mut Client, request: http::Request<String>) -> Answer
     client.send(builder, body).await
 }
 
-pub async fn ask(client: &mut Client, signer: Signer, action: &str, members: Value) -> Answer {
-    let mut request = json_request(action, &members);
-    signer.sign("sqs", now(), &mut request);
+/// Signs a request for a service at the time [`now`], and sends it.
+pub async fn send_signed(
+    client: &mut Client,
+    signer: Signer,
+    service: &str,
+    mut request: http::Request<String>,
+) -> Answer {
+    signer.sign(service, now(), &mut request);
     send(client, request).await
+}
+
+pub async fn ask(client: &mut Client, signer: Signer, action: &str, members: Value) -> Answer {
+    send_signed(client, signer, "sqs", json_request(action, &members)).await
 }
 
 /// Status and code of a refusal in JSON.
 pub fn code(answer: &Answer) -> (u16, &str) {
     let code = answer.headers["x-amzn-query-error"].to_str().unwrap();
     (answer.status, code.split(';').next().unwrap())
+}
+
+/// The output of a signed action that succeeds, or null.
+pub async fn act(client: &mut Client, signer: Signer, action: &str, members: Value) -> Value {
+    ask(client, signer, action, members).await.output(action)
 }

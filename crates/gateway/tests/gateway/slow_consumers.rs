@@ -2,18 +2,19 @@
 
 use std::time::Duration;
 
-use hikyaku_gateway::{GatewayConfig, GatewayLimits};
+use hikyaku_gateway::GatewayLimits;
 use hikyaku_storage::LogConfig;
 use serde_json::json;
-use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
+use tokio::io::{AsyncReadExt, DuplexStream};
 use tokio::time::sleep;
 
-use crate::harness::{Client, Setup, TestServer};
+use crate::harness::{Setup, TestServer, limited};
 
 /// Large enough to be processed apart from small answers.
 const MESSAGE_BYTES: usize = 80 << 10;
 const MESSAGES: usize = 30;
 const BODIES_BYTES: usize = 1 << 20;
+const BODY_MEMORY: &str = "hikyaku_body_memory_bytes";
 
 async fn server() -> TestServer {
     let limits = GatewayLimits {
@@ -27,13 +28,9 @@ async fn server() -> TestServer {
         max_batch_bytes: 256 << 10,
         ..LogConfig::small()
     };
-    let config = GatewayConfig {
-        limits,
-        ..GatewayConfig::default()
-    };
     let setup = Setup {
         log,
-        config,
+        config: limited(limits),
         ..Setup::default()
     };
     TestServer::start_as(setup).await
@@ -41,23 +38,8 @@ async fn server() -> TestServer {
 
 /// Requests ten messages and does not read the answer.
 async fn ask_and_wait(server: &TestServer, url: &str) -> DuplexStream {
-    let mut io = server.connect();
-    let body = json!({ "QueueUrl": url, "MaxNumberOfMessages": 10 }).to_string();
-    let head = format!(
-        "POST / HTTP/1.1\r\nHost: h\r\nX-Amz-Target: AmazonSQS.ReceiveMessage\r\n\
-         Content-Length: {}\r\n\r\n{body}",
-        body.len()
-    );
-    io.write_all(head.as_bytes()).await.unwrap();
-    io
-}
-
-async fn held_bytes(client: &mut Client) -> usize {
-    let page = client.get("/metrics").await.body;
-    let mut values = page
-        .lines()
-        .filter_map(|line| line.strip_prefix("hikyaku_body_memory_bytes "));
-    values.next().unwrap().parse().unwrap()
+    let members = json!({ "QueueUrl": url, "MaxNumberOfMessages": 10 });
+    server.receive_without_reading(members).await
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -75,7 +57,7 @@ async fn slow_consumers_share_one_limit_and_messages_beyond_it_are_not_received(
         sleep(Duration::from_secs(2)).await;
     }
 
-    let held = held_bytes(&mut client).await;
+    let held = client.metric(BODY_MEMORY).await as usize;
     assert!(held > BODIES_BYTES / 2 && held <= BODIES_BYTES, "{held}");
     let mut told = Vec::new();
     for io in &mut slow {
@@ -106,5 +88,5 @@ async fn slow_consumers_share_one_limit_and_messages_beyond_it_are_not_received(
     for message in received {
         assert_eq!(message["Attributes"]["ApproximateReceiveCount"], "1");
     }
-    assert!(held_bytes(&mut client).await < 1_000);
+    assert!(client.metric(BODY_MEMORY).await < 1_000.0);
 }

@@ -2,16 +2,16 @@
 //! one for something that does not exist. What a policy allows another account can be used.
 
 use hikyaku_aws::policy::IdentityPolicy;
-use hikyaku_gateway::Access;
+use hikyaku_gateway::GatewayConfig;
 use hikyaku_sqs::action::Action;
 use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::move_task::TaskHandle;
 use serde_json::{Value, json};
 
 use crate::contract::query;
-use crate::harness::{Answer, Client, Setup, TestServer};
+use crate::harness::{Answer, Client, TestServer};
 use crate::signers::{
-    ALICE, BOB, FixedClock, HOST, Signer, ask, code, form_request, now, send, server_with_keys,
+    ALICE, BOB, HOST, Signer, act, ask, code, form_request, keys_of, send_signed, server_with_keys,
 };
 
 const MISSING: (u16, &str) = (400, "AWS.SimpleQueueService.NonExistentQueue");
@@ -23,13 +23,6 @@ pub fn url_of(owner: Signer, name: &str) -> String {
 
 pub fn arn_of(owner: Signer, name: &str) -> String {
     format!("arn:aws:sqs:us-east-1:{}:{name}", owner.tenant)
-}
-
-/// A request that succeeds.
-pub async fn act(client: &mut Client, signer: Signer, action: &str, members: Value) -> Value {
-    let answer = ask(client, signer, action, members).await;
-    assert_eq!(answer.status, 200, "{action}: {answer:?}");
-    serde_json::from_str(&answer.body).unwrap_or(Value::Null)
 }
 
 pub async fn create(client: &mut Client, owner: Signer, name: &str) -> String {
@@ -114,9 +107,8 @@ fn about(action: Action, (owner, asker): (Signer, Signer), name: &str, handle: &
 
 /// Sends a request in the Query dialect.
 async fn ask_form(client: &mut Client, signer: Signer, action: &str, members: &Value) -> Answer {
-    let mut request = form_request(&query::form(action, members));
-    signer.sign("sqs", now(), &mut request);
-    send(client, request).await
+    let request = form_request(&query::form(action, members));
+    send_signed(client, signer, "sqs", request).await
 }
 
 /// An answer without the parts that differ between requests: names that it repeats, and the request id.
@@ -324,14 +316,9 @@ async fn conditions_can_depend_on_the_connection() {
 /// A server where Bob's key is that of a user with this policy.
 pub async fn server_with_user(policy: &Value) -> TestServer {
     let policy = IdentityPolicy::parse(&policy.to_string()).unwrap();
-    let clock = std::sync::Arc::new(FixedClock);
-    let access = Access::of_keys([ALICE.key(), BOB.key()], None, clock);
+    let access = keys_of(&[ALICE, BOB]);
     let access = access.with_user(BOB.id, "bob", policy).unwrap();
-    TestServer::start_as(Setup {
-        access,
-        ..Setup::default()
-    })
-    .await
+    TestServer::start_guarded(access, GatewayConfig::default()).await
 }
 
 #[tokio::test(crate = "seeded")]
@@ -410,9 +397,8 @@ async fn a_user_does_what_its_policy_allows() {
 async fn a_user_can_get_its_identity() {
     let server = server_with_user(&json!({ "Statement": [] })).await;
     let mut client = server.client().await;
-    let mut request = form_request("Action=GetCallerIdentity&Version=2011-06-15");
-    BOB.sign("sts", now(), &mut request);
-    let answer = send(&mut client, request).await;
+    let request = form_request("Action=GetCallerIdentity&Version=2011-06-15");
+    let answer = send_signed(&mut client, BOB, "sts", request).await;
     let arn = format!("<Arn>arn:aws:iam::{}:user/bob</Arn>", BOB.tenant);
     assert!(answer.body.contains(&arn), "{answer:?}");
 }

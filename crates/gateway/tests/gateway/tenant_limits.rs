@@ -1,32 +1,25 @@
 //! The limits of a tenant or its plan. The clock is paused, so buckets refill only while a test sleeps.
 
 use std::num::{NonZeroU32, NonZeroU64};
-use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hikyaku_gateway::{Access, GatewayConfig, GatewayLimits};
+use hikyaku_gateway::GatewayLimits;
 use hikyaku_metadata::{DEFAULT_PLAN_NAME, Limit, SetPlan, TenantId};
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use crate::harness::{Answer, Client, Setup, TestServer};
-use crate::signers::{ALICE, BOB, FixedClock, ask, code, form_request, json_request, now, send};
-use crate::tenant_isolation::{act, arn_of, create};
+use crate::harness::{Answer, Client, TestServer, limited};
+use crate::signers::{
+    ALICE, BOB, act, ask, code, form_request, json_request, keys_of, send, send_signed,
+};
+use crate::tenant_isolation::{arn_of, create};
 
 const THROTTLED: &str = "RequestThrottled";
 
 async fn server_with(limits: GatewayLimits) -> TestServer {
-    let access = Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock));
-    let server = TestServer::start_as(Setup {
-        access: access.with_anonymous(),
-        config: GatewayConfig {
-            limits,
-            ..GatewayConfig::default()
-        },
-        ..Setup::default()
-    })
-    .await;
+    let access = keys_of(&[ALICE, BOB]).with_anonymous();
+    let server = TestServer::start_guarded(access, limited(limits)).await;
     server.node.finalize(false).await.unwrap();
     server
 }
@@ -36,7 +29,7 @@ async fn server() -> TestServer {
 }
 
 /// Gives every tenant these limits.
-async fn set_limits(server: &TestServer, limits: &[(Limit, u64)]) {
+pub async fn set_limits(server: &TestServer, limits: &[(Limit, u64)]) {
     let plan = SetPlan {
         name: DEFAULT_PLAN_NAME.to_owned(),
         limits: Some(limits.iter().copied().collect()),
@@ -76,9 +69,8 @@ async fn a_tenant_over_its_send_rate_drains_its_queue() {
     let (sent, answer) = until_throttled(&mut client, "SendMessage", &message(&url, 1)).await;
     assert_eq!(sent, 3);
     assert_rejected(&answer, THROTTLED, "requests_per_second = 1");
-    let mut form = form_request("Action=SendMessage&QueueUrl=q&MessageBody=x");
-    ALICE.sign("sqs", now(), &mut form);
-    let answer = send(&mut client, form).await;
+    let form = form_request("Action=SendMessage&QueueUrl=q&MessageBody=x");
+    let answer = send_signed(&mut client, ALICE, "sqs", form).await;
     assert!(
         answer.body.contains("<Code>RequestThrottled</Code>"),
         "{answer:?}"

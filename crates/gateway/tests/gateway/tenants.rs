@@ -1,19 +1,19 @@
 //! Tenants and access keys in the metadata, beside those of the configuration.
 
-use std::sync::Arc;
-
 use hikyaku_cluster::Node;
-use hikyaku_gateway::Access;
+use hikyaku_gateway::GatewayConfig;
 use hikyaku_metadata::{
     AccessKeyState, ChangeAccessKey, CreateAccessKey, CreateTenant, SEALING_KEY_BYTES, SealingKey,
-    SealingKeys, SetTenantState, TenantId, TenantState,
+    SealingKeys, SetTenantState, TenantState,
 };
+use hikyaku_test_support::wait::until;
 use serde_json::json;
 use zeroize::Zeroizing;
 
-use crate::harness::{Client, Setup, TestServer};
-use crate::signers::{ALICE, BOB, FixedClock, Signer, ask, code};
+use crate::harness::{Client, TestServer};
+use crate::signers::{ALICE, BOB, Signer, ask, code, keys_of};
 use crate::tenant_isolation::assert_isolated;
+use crate::topics::fixture::tenant;
 
 const CAROL: Signer = Signer {
     tenant: "210987654321",
@@ -36,21 +36,13 @@ pub fn sealing(byte: u8) -> SealingKeys {
     SealingKeys::new(SealingKey::new(secret), None)
 }
 
-fn tenant(signer: Signer) -> TenantId {
-    TenantId::parse(signer.tenant).unwrap()
-}
-
 /// A server with these sealing keys.
 async fn server(opens: Option<SealingKeys>) -> TestServer {
-    let mut access = Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock));
+    let mut access = keys_of(&[ALICE, BOB]);
     if let Some(opens) = opens {
         access = access.with_sealing_keys(opens);
     }
-    TestServer::start_as(Setup {
-        access,
-        ..Setup::default()
-    })
-    .await
+    TestServer::start_guarded(access, GatewayConfig::default()).await
 }
 
 async fn create(node: &Node, signer: Signer, name: &str) {
@@ -185,13 +177,8 @@ async fn a_deleted_tenant_has_no_queues() {
     let state = set(node, CAROL, TenantState::Deleted).await;
     assert_eq!(state, TenantState::Deleting);
     assert_refused(&mut client, CAROL).await;
-    let gone = async {
-        while node.catalogue().tenant(tenant(CAROL)).unwrap().state != TenantState::Deleted {
-            tokio::time::sleep(std::time::Duration::from_millis(20)).await;
-        }
-    };
-    let limit = std::time::Duration::from_secs(60);
-    tokio::time::timeout(limit, gone).await.unwrap();
+    let state = || node.catalogue().tenant(tenant(CAROL)).unwrap().state;
+    until("the tenant is deleted", || state() == TenantState::Deleted).await;
     assert_eq!(node.catalogue().queue_count(), 0);
     assert_admitted(&mut client, ALICE).await;
 }

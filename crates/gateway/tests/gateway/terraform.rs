@@ -13,9 +13,7 @@ const EQUAL_READS: usize = 6;
 const GONE_READS: usize = 15;
 
 async fn act(client: &mut Client, action: &str, members: Value) -> Value {
-    let answer = ask(client, ALICE, action, members).await;
-    assert_eq!(answer.status, 200, "{action}: {answer:?}");
-    serde_json::from_str(&answer.body).unwrap_or(Value::Null)
+    crate::signers::act(client, ALICE, action, members).await
 }
 
 async fn read(client: &mut Client, url: &str) -> Answer {

@@ -1,17 +1,15 @@
 //! Requests without a signature, if the node accepts them: they may do what a queue's policy allows everyone. And policies
 //! that name users.
 
-use std::sync::Arc;
-
-use hikyaku_gateway::{Access, GatewayConfig};
+use hikyaku_gateway::GatewayConfig;
 use hikyaku_sqs::action::Action;
 use serde_json::json;
 
-use crate::harness::{Setup, TestServer};
+use crate::harness::TestServer;
 use crate::signers::{
-    ALICE, BOB, FixedClock, ask, code, form_request, json_request, send, server_with_keys,
+    ALICE, BOB, act, ask, code, form_request, json_request, keys_of, send, server_with_keys,
 };
-use crate::tenant_isolation::{act, arn_of, create, server_with_user};
+use crate::tenant_isolation::{arn_of, create, server_with_user};
 
 const UNSIGNED: (u16, &str) = (403, "MissingAuthenticationToken");
 
@@ -27,16 +25,12 @@ fn open(name: &str) -> String {
 }
 
 pub async fn server_for_everyone() -> TestServer {
-    let access = Access::of_keys([ALICE.key()], None, Arc::new(FixedClock)).with_anonymous();
-    TestServer::start_as(Setup {
-        access,
-        config: GatewayConfig {
-            organisation_id: Some("o-1".to_owned()),
-            ..GatewayConfig::default()
-        },
-        ..Setup::default()
-    })
-    .await
+    let access = keys_of(&[ALICE]).with_anonymous();
+    let config = GatewayConfig {
+        organisation_id: Some("o-1".to_owned()),
+        ..GatewayConfig::default()
+    };
+    TestServer::start_guarded(access, config).await
 }
 
 #[tokio::test(crate = "seeded")]

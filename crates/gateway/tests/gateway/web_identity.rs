@@ -13,7 +13,7 @@ use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
 
 use crate::harness::{Answer, Client, Setup, TestServer};
-use crate::signers::{ALICE, FixedClock, NOW_S, Signer, ask, code, form_request, now, send};
+use crate::signers::{ALICE, NOW_S, Signer, ask, code, form_request, keys_of, now, send};
 use crate::tenants::sealing;
 
 const URL: &str = "https://issuer.example";
@@ -95,7 +95,7 @@ fn role_that_may(action: &str) -> IdentityChange {
 
 /// Two issuers share a URL, and the role trusts the first.
 async fn server(configure: fn(Access) -> Access) -> (TestServer, Client) {
-    let access = Access::of_keys([ALICE.key()], None, Arc::new(FixedClock));
+    let access = keys_of(&[ALICE]);
     let setup = Setup {
         access: configure(access.with_sealing_keys(sealing(1))),
         clock: Arc::new(FixedDate(tokio::time::Instant::now())),

@@ -5,9 +5,8 @@ use aws_credential_types::Credentials;
 use aws_sigv4::http_request::{SignableBody, SignableRequest, SigningSettings, sign};
 use aws_sigv4::sign::v4::SigningParams;
 use std::fs;
-use std::io::Write;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 use std::time::SystemTime;
 use tracing_subscriber::Registry;
 use tracing_subscriber::filter::{LevelFilter, Targets};
@@ -25,27 +24,7 @@ const TOKEN: &str = "dG9rZW4tb2YtYS1zZXNzaW9uLXRoYXQtbmV2ZXItd2Fz";
 const SEALING_BYTES: &[u8; 16] = b"planted-sealing-";
 
 /// The log output of the test.
-#[derive(Clone, Default)]
-struct Logged(Arc<Mutex<Vec<u8>>>);
-
-impl Write for Logged {
-    fn write(&mut self, bytes: &[u8]) -> std::io::Result<usize> {
-        self.0.lock().unwrap().extend_from_slice(bytes);
-        Ok(bytes.len())
-    }
-
-    fn flush(&mut self) -> std::io::Result<()> {
-        Ok(())
-    }
-}
-
-impl<'a> MakeWriter<'a> for Logged {
-    type Writer = Self;
-
-    fn make_writer(&'a self) -> Self {
-        self.clone()
-    }
-}
+static LOGGED: Mutex<Vec<u8>> = Mutex::new(Vec::new());
 
 /// A signed request, and its signature.
 fn signed(
@@ -108,8 +87,7 @@ fn holds(haystack: &[u8], needle: &[u8]) -> bool {
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread")]
 async fn planted_secrets_are_found_nowhere() {
-    let logged = Logged::default();
-    let lines = tracing_subscriber::fmt::layer().with_writer(logged.clone());
+    let lines = tracing_subscriber::fmt::layer().with_writer(|| LOGGED.make_writer());
     let wanted = Targets::new()
         .with_default(LevelFilter::TRACE)
         .with_target("openraft", LevelFilter::INFO);
@@ -166,7 +144,7 @@ async fn planted_secrets_are_found_nowhere() {
         "the queue is on disk"
     );
     drop(stopped);
-    let logged = logged.0.lock().unwrap();
+    let logged = LOGGED.lock().unwrap();
     for event in [
         &b"authentication failed"[..],
         b"failed to reload the certificate",

@@ -1,11 +1,11 @@
 //! A finalized server with the tenants Alice and Bob, and their requests to SNS.
 
-use std::sync::Arc;
-
-use hikyaku_gateway::{Access, GatewayConfig};
+use hikyaku_cluster::StorageCharge;
+use hikyaku_gateway::GatewayConfig;
 use hikyaku_metadata::{
     CreateTenant, Limit, SetTenantState, SettingsPatch, TenantId, TenantState, UpdateTenant,
 };
+use hikyaku_records::{AuditQuery, AuditRecord};
 use serde_json::{Value, json};
 
 use crate::contract::events;
@@ -13,7 +13,7 @@ use crate::contract::outcome::Outcome;
 use crate::contract::runner::room_for_large_messages;
 use crate::contract::sns::{state, wire};
 use crate::harness::{Setup, TestServer, bodies};
-use crate::signers::{ALICE, BOB, FixedClock, Signer, form_request, now, send};
+use crate::signers::{ALICE, BOB, Signer, form_request, keys_of, send_signed};
 use crate::tenant_isolation::arn_of;
 use crate::tenants::sealing;
 
@@ -42,7 +42,7 @@ impl Fixture {
 
     pub async fn start_with(mut config: GatewayConfig) -> Self {
         config.topics.await_delivery = true;
-        let access = Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock));
+        let access = keys_of(&[ALICE, BOB]);
         let server = TestServer::start_as(Setup {
             access: access.with_sealing_keys(sealing(1)),
             log: room_for_large_messages(),
@@ -65,9 +65,8 @@ impl Fixture {
         action: &str,
         members: Value,
     ) -> Result<Value, Rejection> {
-        let mut request = form_request(&wire::form(action, &members));
-        caller.sign("sns", now(), &mut request);
-        let answer = send(&mut self.0.client().await, request).await;
+        let request = form_request(&wire::form(action, &members));
+        let answer = send_signed(&mut self.0.client().await, caller, "sns", request).await;
         result_of(wire::read(action, &answer).unwrap_or_else(|it| panic!("{it}: {answer:?}")))
     }
 
@@ -77,9 +76,8 @@ impl Fixture {
         action: &str,
         members: Value,
     ) -> Result<Value, Rejection> {
-        let mut request = events::wire::request(action, members);
-        caller.sign("events", now(), &mut request);
-        let answer = send(&mut self.0.client().await, request).await;
+        let request = events::wire::request(action, members);
+        let answer = send_signed(&mut self.0.client().await, caller, "events", request).await;
         result_of(events::wire::read(&answer).unwrap())
     }
 
@@ -186,8 +184,26 @@ impl Fixture {
 
     /// The value of a series.
     pub async fn metric(&self, series: &str) -> f64 {
-        let (page, prefix) = (self.metrics().await, format!("{series} "));
-        let value = page.lines().find_map(|line| line.strip_prefix(&prefix));
-        value.expect(series).parse().unwrap()
+        self.0.client().await.metric(series).await
+    }
+
+    /// The first hundred audit records that match.
+    pub async fn audited(&self, matches: fn(&AuditRecord) -> bool) -> Vec<AuditRecord> {
+        let query = AuditQuery {
+            range_ms: 0..u64::MAX,
+            cursor: None,
+            limit: 100,
+        };
+        let page = self.0.records.read_audit_log(&query, matches);
+        page.await.unwrap().records
+    }
+
+    /// What counts against a tenant's limit of stored bytes.
+    pub async fn charge(&self, owner: Signer) -> StorageCharge {
+        let mut sum = StorageCharge::default();
+        for charge in self.0.node.storage_of(tenant(owner)).await.into_values() {
+            sum += charge;
+        }
+        sum
     }
 }

@@ -5,7 +5,7 @@ use std::net::TcpListener;
 use std::time::Duration;
 
 use hikyaku_gateway::{GatewayConfig, ShownQueue};
-use hikyaku_records::{AuditQuery, AuditRecord};
+use hikyaku_records::AuditRecord;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -127,20 +127,9 @@ async fn changes_are_audited_but_not_reads_or_publishes() {
     }
     sleep(REPORTED).await;
 
-    let query = AuditQuery {
-        range_ms: 0..u64::MAX,
-        cursor: None,
-        limit: 100,
-    };
-    let page = fixture
-        .0
-        .records
-        .read_audit_log(&query, |_| true)
-        .await
-        .unwrap();
+    let audited = fixture.audited(|_| true).await;
     let by = |key: &str| {
-        let records = page
-            .records
+        let records = audited
             .iter()
             .filter(|it| it.actor.name.as_deref() == Some(key));
         let show = |it: &AuditRecord| {
@@ -288,16 +277,7 @@ async fn the_audit_log_stores_only_the_host_of_a_url() {
         .unwrap_err();
     sleep(REPORTED).await;
 
-    let query = AuditQuery {
-        range_ms: 0..u64::MAX,
-        cursor: None,
-        limit: 100,
-    };
-    let page = fixture
-        .0
-        .records
-        .read_audit_log(&query, |record| record.action == "Subscribe");
-    let records = page.await.unwrap().records;
+    let records = fixture.audited(|record| record.action == "Subscribe").await;
     let stored: BTreeSet<_> = records
         .iter()
         .map(|record| &*record.details["endpoint"])

@@ -1,13 +1,10 @@
 //! What other tenants and anonymous clients can do at an owner's expense.
 
-use std::sync::Arc;
-
-use hikyaku_gateway::Access;
 use hikyaku_metadata::{Limit, SetTenantState, TenantState};
 use serde_json::{Value, json};
 
 use super::fixture::{Fixture, tenant};
-use crate::signers::{ALICE, BOB, FixedClock, ask};
+use crate::signers::{ALICE, BOB, ask, keys_of};
 
 /// Subscribes a queue of Alice to a topic of Bob. Returns the links that confirm and end the subscription.
 async fn links(fixture: &Fixture, topic: &str) -> [String; 2] {
@@ -29,7 +26,7 @@ fn open_to_all(action: &str) -> Value {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn nobody_but_an_operator_can_use_the_resources_of_a_suspended_tenant() {
     let fixture = Fixture::start().await;
-    let access = Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock));
+    let access = keys_of(&[ALICE, BOB]);
     fixture.0.gateway.set_access(access.with_anonymous());
     let queue = json!({ "QueueName": "open", "Attributes": open_to_all("sqs:*") });
     let queue = fixture.operate(BOB, "CreateQueue", queue).await;

@@ -1,13 +1,11 @@
 //! Condition keys in deliveries, and the condition that reports a mistake in a user's policy.
 
-use std::sync::Arc;
-
-use hikyaku_gateway::{Access, GatewayConfig};
+use hikyaku_gateway::GatewayConfig;
 use hikyaku_metadata::{Attributes, ReplacePolicy, UpdateTopic};
 use serde_json::json;
 
 use super::fixture::{Fixture, tenant};
-use crate::signers::{ALICE, FixedClock};
+use crate::signers::{ALICE, keys_of};
 use crate::tenant_isolation::arn_of;
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -71,7 +69,7 @@ async fn a_deny_stops_a_delivery_only_if_its_condition_holds() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_mistake_in_a_policy_file_is_a_condition_until_it_is_corrected() {
     let fixture = Fixture::start().await;
-    let access = || Access::of_keys([ALICE.key()], None, Arc::new(FixedClock));
+    let access = || keys_of(&[ALICE]);
     let mistaken = access().with_policy_mistake("unknown action".to_owned());
     for (access, raised) in [(mistaken, 1.0), (access(), 0.0)] {
         fixture.0.gateway.set_access(access);

@@ -98,14 +98,6 @@ impl Tenants {
         }
     }
 
-    async fn charge(&self, owner: Signer) -> StorageCharge {
-        let mut sum = StorageCharge::default();
-        for charge in self.0.0.node.storage_of(tenant(owner)).await.into_values() {
-            sum += charge;
-        }
-        sum
-    }
-
     async fn waiting_items(&self) -> u64 {
         self.0.metric("hikyaku_topic_backlog_messages").await as u64
     }
@@ -121,7 +113,7 @@ async fn a_foreign_message_that_does_not_fit_blocks_no_publish_behind_it() {
     for _ in 0..4 {
         tenants.0.publish(ALICE, &foreign, &large).await.unwrap();
     }
-    assert_eq!(tenants.charge(BOB).await.messages, 11_500);
+    assert_eq!(tenants.0.charge(BOB).await.messages, 11_500);
     assert_eq!(tenants.consume(BOB).await.len(), 4);
     for _ in 0..2 {
         let published = tenants.publish(BOB, &own, 1).await;
@@ -136,7 +128,7 @@ async fn a_tenant_whose_backlog_fills_its_limit_still_gets_deliveries() {
     let (to_alice, _) = tenants.connect(BOB, "t", ALICE).await;
     tenants.store(BOB, LIMIT).await;
     let published = tenants.publish(ALICE, &to_bob, 10).await;
-    assert_eq!(tenants.charge(ALICE).await.backlog, LIMIT);
+    assert_eq!(tenants.0.charge(ALICE).await.backlog, LIMIT);
     tenants
         .0
         .set_limit(BOB, Limit::StoredBytes, Some(LIMIT + 1_000))
@@ -146,7 +138,7 @@ async fn a_tenant_whose_backlog_fills_its_limit_still_gets_deliveries() {
     assert_eq!(tenants.consume(ALICE).await, ["reply"]);
     tenants.0.drain(BOB, "ballast").await;
     assert_eq!(tenants.consume(BOB).await, published);
-    assert_eq!(tenants.charge(ALICE).await, StorageCharge::default());
+    assert_eq!(tenants.0.charge(ALICE).await, StorageCharge::default());
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -168,10 +160,10 @@ async fn unsubscribing_a_full_queue_frees_the_publisher_and_loses_nothing() {
         .await;
     sleep(SETTLED).await;
     tenants.store(ALICE, LIMIT).await;
-    assert_eq!(tenants.charge(BOB).await.inherited, LIMIT);
+    assert_eq!(tenants.0.charge(BOB).await.inherited, LIMIT);
     tenants.0.drain(BOB, "ballast").await;
     assert_eq!(tenants.consume(BOB).await, published);
-    assert_eq!(tenants.charge(BOB).await, StorageCharge::default());
+    assert_eq!(tenants.0.charge(BOB).await, StorageCharge::default());
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -187,7 +179,7 @@ async fn the_backlogs_of_deleted_topics_are_charged_and_bounded_behind_a_live_on
         tenants.publish(ALICE, &topic, 9).await;
         tenants.delete_topic(&topic).await;
         sleep(DISCARDED).await;
-        let inherited = tenants.charge(BOB).await.inherited;
+        let inherited = tenants.0.charge(BOB).await.inherited;
         assert_eq!(inherited, (tenants.waiting_items().await - 4) * 1_000);
         // Each of up to four outboxes rounds its part to whole messages.
         assert!((LIMIT - 4_000..=LIMIT).contains(&inherited), "{inherited}");
@@ -244,15 +236,15 @@ async fn the_backlog_of_a_deleted_tenant_counts_for_its_queue_until_that_is_dele
     };
     tenants.0.0.node.set_tenant_state(deletion).await.unwrap();
     sleep(SETTLED).await;
-    assert_eq!(tenants.charge(BOB).await, StorageCharge::default());
-    assert_eq!(tenants.charge(ALICE).await.inherited, 3_000);
+    assert_eq!(tenants.0.charge(BOB).await, StorageCharge::default());
+    assert_eq!(tenants.0.charge(ALICE).await.inherited, 3_000);
 
     tenants
         .0
         .operate(ALICE, "DeleteQueue", json!({ "QueueUrl": "inbox" }))
         .await;
     sleep(SETTLED).await;
-    assert_eq!(tenants.charge(ALICE).await.total(), LIMIT);
+    assert_eq!(tenants.0.charge(ALICE).await.total(), LIMIT);
     assert_eq!(tenants.waiting_items().await, 0);
 }
 
@@ -308,7 +300,7 @@ async fn envelopes_count_when_they_are_published() {
         accepted += usize::from(tenants.0.publish(ALICE, &topic, "small").await.is_ok());
     }
     sleep(SETTLED).await;
-    let stored = tenants.charge(ALICE).await.total();
+    let stored = tenants.0.charge(ALICE).await.total();
     assert!((LIMIT * 2 / 3..=LIMIT).contains(&stored), "{stored}");
     assert_eq!(tenants.0.drain(ALICE, "a").await.len(), accepted);
 }

@@ -1,17 +1,14 @@
 //! What endpoints that hang may hold, and what waits meanwhile.
 
-use std::time::Duration;
-
 use hikyaku_delivery::{WebhookConfig, WebhookUsage};
 use hikyaku_gateway::GatewayConfig;
 use hikyaku_metadata::{CreateTenant, SetTenantState, TenantId, TenantState};
 use serde_json::{Value, json};
-use tokio::time::{sleep, timeout};
 
-use super::fixture::{Fixture, TOPIC, immediate_retries};
-use super::receiver::{PATIENCE, Receiver};
+use super::fixture::{Fixture, STATUS, TOPIC, immediate_retries};
+use super::receiver::Receiver;
 use crate::contract::sns::wire;
-use crate::signers::{BOB, form_request, now, send};
+use crate::signers::{BOB, form_request, send_signed};
 
 /// A server with 40 requests, of which a tenant gets 10.
 async fn start(body_bytes: usize) -> Fixture {
@@ -38,9 +35,8 @@ async fn endpoint_of_bob(fixture: &Fixture) -> Receiver {
     let members = json!({
         "TopicArn": TOPIC, "Protocol": "http", "Endpoint": receiver.url, "Attributes": raw_with_one_retry(),
     });
-    let mut request = form_request(&wire::form("Subscribe", &members));
-    BOB.sign("sns", now(), &mut request);
-    let response = send(&mut fixture.0.client().await, request).await;
+    let request = form_request(&wire::form("Subscribe", &members));
+    let response = send_signed(&mut fixture.0.client().await, BOB, "sns", request).await;
     assert_eq!(response.status, 200, "{response:?}");
     let link = receiver.respond(200).await.member("SubscribeURL");
     fixture.follow(&link).await;
@@ -50,12 +46,8 @@ async fn endpoint_of_bob(fixture: &Fixture) -> Receiver {
 /// Waits until the status of a subscription contains a text.
 async fn reported(fixture: &Fixture, text: &str) {
     let describe = || fixture.operate("DescribeTopic", json!({ "Name": "events" }));
-    let shown = async {
-        while !describe().await.to_string().contains(text) {
-            sleep(Duration::from_millis(50)).await;
-        }
-    };
-    timeout(PATIENCE, shown).await.expect(text);
+    let is_shown = async || Ok(describe().await.to_string().contains(text));
+    STATUS.until(text, is_shown).await.unwrap();
 }
 
 fn usage_of_alice(fixture: &Fixture) -> WebhookUsage {

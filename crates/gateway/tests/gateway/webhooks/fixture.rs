@@ -1,20 +1,20 @@
 //! A server that requires access keys, with one topic of Alice.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use hikyaku_gateway::{Access, GatewayConfig};
+use hikyaku_gateway::GatewayConfig;
+use hikyaku_test_support::wait::{Wait, retry_unless};
 use serde_json::{Value, json};
-use tokio::time::Instant;
 
 use super::receiver::{PATIENCE, Receiver};
 use crate::contract::outcome::Outcome;
 use crate::contract::runner::room_for_large_messages;
 use crate::contract::sns::{state, wire};
 use crate::harness::{Answer, Setup, TestServer};
-use crate::signers::{ALICE, BOB, FixedClock, HOST, form_request, now, send};
+use crate::signers::{ALICE, BOB, HOST, form_request, keys_of, send_signed};
 
 pub const TOPIC: &str = "arn:aws:sns:us-east-1:000000000000:events";
+
+/// How long to wait for the status of a subscription.
+pub const STATUS: Wait = Wait::for_secs(PATIENCE.as_secs()).every_ms(20);
 
 pub struct Fixture(pub TestServer);
 
@@ -28,7 +28,7 @@ impl Fixture {
 
     pub async fn start_with(config: GatewayConfig) -> Self {
         let setup = Setup {
-            access: Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock)),
+            access: keys_of(&[ALICE, BOB]),
             config,
             log: room_for_large_messages(),
             ..Setup::default()
@@ -41,9 +41,8 @@ impl Fixture {
     }
 
     pub async fn try_sns(&self, action: &str, members: Value) -> Answer {
-        let mut request = form_request(&wire::form(action, &members));
-        ALICE.sign("sns", now(), &mut request);
-        send(&mut self.0.client().await, request).await
+        let request = form_request(&wire::form(action, &members));
+        send_signed(&mut self.0.client().await, ALICE, "sns", request).await
     }
 
     pub async fn sns(&self, action: &str, members: Value) -> Value {
@@ -122,19 +121,17 @@ impl Fixture {
 
     /// Waits until the description of a subscription has the `expected` members, and returns it.
     pub async fn described(&self, arn: &str, expected: Value) -> Value {
-        let deadline = Instant::now() + PATIENCE;
-        loop {
+        let described = STATUS.poll(async || {
             let topic = json!({ "Name": "events" });
             let topic = self.operate("DescribeTopic", topic).await;
             let mut subscriptions = topic["Subscriptions"].as_array().unwrap().iter();
             let found = subscriptions.find(|it| it["Arn"] == arn).unwrap();
             let mut members = expected.as_object().unwrap().iter();
-            if members.all(|(name, value)| found[name] == *value) {
-                return found.clone();
-            }
-            assert!(Instant::now() < deadline, "{found} lacks {expected}");
-            tokio::time::sleep(Duration::from_millis(20)).await;
-        }
+            let matches = members.all(|(name, value)| found[name] == *value);
+            retry_unless(matches, format!("{found} lacks {expected}"))?;
+            Ok(found.clone())
+        });
+        described.await.unwrap()
     }
 }
 

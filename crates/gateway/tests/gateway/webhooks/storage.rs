@@ -1,14 +1,10 @@
 //! The dead letters of an HTTP subscription and the storage limit of their queue's owner.
 
-use std::time::Duration;
-
 use hikyaku_gateway::GatewayConfig;
 use hikyaku_metadata::Limit;
 use serde_json::json;
-use tokio::time::{Instant, sleep};
 
-use super::fixture::Fixture;
-use super::receiver::PATIENCE;
+use super::fixture::{Fixture, STATUS};
 use crate::signers::{ALICE, BOB};
 use crate::topics;
 
@@ -29,13 +25,9 @@ async fn a_dead_letter_stays_in_the_buffer_while_another_tenant_has_no_room_for_
 
     fixture.publish("waits").await;
     receiver.respond(400).await;
-    let deadline = Instant::now() + PATIENCE;
     let counts = json!({ "DeadLettered": 1, "Backlog": 1 });
-    while fixture.described(&arn, counts.clone()).await["LastError"] == before["LastError"] {
-        assert!(
-            Instant::now() < deadline,
-            "the second failure is not reported"
-        );
-        sleep(Duration::from_millis(20)).await;
-    }
+    let reported = STATUS.until("the second failure", async || {
+        Ok(fixture.described(&arn, counts.clone()).await["LastError"] != before["LastError"])
+    });
+    reported.await.unwrap();
 }

@@ -1,10 +1,9 @@
 //! Runs the cases of an SNS table against one server, which is emptied after each. The clock is paused.
 
 use std::net::TcpListener;
-use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_gateway::{Access, GatewayConfig};
+use hikyaku_gateway::GatewayConfig;
 use serde_json::{Value, json};
 
 use super::steps::{self, Step, object, project, words};
@@ -15,7 +14,7 @@ use crate::contract::table::{Expected, json, seconds};
 use crate::contract::text::{Known, shown};
 use crate::contract::{events, json as sqs_json, rows, scheduler};
 use crate::harness::{Setup, TestServer};
-use crate::signers::{ALICE, BOB, FixedClock, HOST, Signer, form_request, json_request, now, send};
+use crate::signers::{ALICE, BOB, HOST, Signer, form_request, json_request, keys_of, now, send};
 
 /// A running case.
 struct CaseRun<'s> {
@@ -37,7 +36,7 @@ pub async fn hold(rows: usize, file: &str, mut config: GatewayConfig) {
     config.topics.await_delivery = true;
     config.topics.allowed_networks = vec!["127.0.0.1/32".parse().unwrap()];
     let server = TestServer::start_as(Setup {
-        access: Access::of_keys([ALICE.key(), BOB.key()], None, Arc::new(FixedClock)),
+        access: keys_of(&[ALICE, BOB]),
         log: room_for_large_messages(),
         cooldown_ms: Some(0),
         config,
