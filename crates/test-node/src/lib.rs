@@ -22,12 +22,7 @@ use hikyaku_records::Records;
 use hikyaku_storage::{Log, LogConfig, SimDisk, Work};
 
 pub use clock::PausedClock;
-pub use network::Wires;
-
-/// The peer address of a node.
-pub fn address(node: u64) -> String {
-    format!("node-{node}")
-}
+pub use network::{LinkState, Wires, address};
 
 /// The commands of topics, timers and replays on a node, without their background work.
 pub fn delivery_of(node: &Arc<Node>) -> Delivery {
@@ -58,7 +53,7 @@ pub struct NodeBuilder {
 }
 
 /// Responds to nodes that look for a cluster as if it knew none.
-struct NoBootstrap;
+pub struct NoBootstrap;
 
 impl NodeBuilder {
     /// A router of the cluster of nodes 1 to 3.

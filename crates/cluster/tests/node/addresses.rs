@@ -7,12 +7,13 @@ use hikyaku_cluster::{
     Entropy, Founded, Founding, FoundingSettings, FoundingStage, FoundingVolume, KnownCluster,
     MemoryCopy, Node, StartError, find_cluster,
 };
-use hikyaku_metadata::{Command, NodeState, QueueRecord, SetNodeState, TenantId};
+use hikyaku_metadata::{Command, NodeState, SetNodeState};
 use hikyaku_raft::{FoundingPeers, Identity, Peers, Process};
 use hikyaku_storage::{Disk, SimDisk};
 use hikyaku_test_node::{NodeBuilder, Wires};
+use hikyaku_test_support::wait::until;
 
-use super::waits::until;
+use super::support::{find_queue, stop_all};
 use super::{Expect, bodies, message, queue, send, up_to};
 
 const OLD: [&str; 3] = ["old-1", "old-2", "old-3"];
@@ -164,12 +165,6 @@ async fn start_all(
     started
 }
 
-async fn stop_all(nodes: Vec<Arc<Node>>) {
-    for node in nodes {
-        node.stop().await;
-    }
-}
-
 async fn start_router(wires: &Wires, contacts: &[&str]) -> Arc<Node> {
     const ROUTER: u64 = 99;
     let contacts: Vec<String> = contacts.iter().map(ToString::to_string).collect();
@@ -181,14 +176,9 @@ async fn start_router(wires: &Wires, contacts: &[&str]) -> Arc<Node> {
     builder.start().await
 }
 
-async fn orders(node: &Node) -> Arc<QueueRecord> {
-    let found = node.find_queue(TenantId::DEFAULT, "orders").await;
-    found.expect("answered").expect("it is there")
-}
-
 /// Receives what is in the queue and deletes it.
 async fn take(node: &Node) -> Vec<u8> {
-    let orders = orders(node).await;
+    let orders = find_queue(node, "orders").await;
     let received = node.received(&orders, up_to(10)).await;
     for message in &received {
         let deleted = node.delete(&orders, &[&message.receipt_handle]).await;
@@ -282,7 +272,7 @@ async fn one_node_moves() {
     // A majority now needs the node that has moved.
     running.remove(0).stop().await;
     until("a majority", || running[0].is_ready() && moved.is_ready()).await;
-    let orders = orders(&moved).await;
+    let orders = find_queue(&moved, "orders").await;
     send(&moved, &orders, vec![message(1)]).await;
     let router = start_router(&wires, &["old-2"]).await;
     until("the router is ready", || router.is_ready()).await;
@@ -334,7 +324,7 @@ async fn a_copy_is_a_cluster_of_its_own_or_does_not_start() {
     copies.iter().for_each(|copy| copy.join_new_cluster(0xc0b1));
     let restored = start_all(&wires, &copies, &NEW, &NEW).await;
     assert_eq!(take(&restored[0]).await, [1]);
-    let more = orders(&restored[1]).await;
+    let more = find_queue(&restored[1], "orders").await;
     send(&restored[1], &more, vec![message(2)]).await;
     assert_eq!(take(&originals[2]).await, [1], "the original has its own");
     assert!(take(&originals[0]).await.is_empty());

@@ -7,7 +7,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use hikyaku_cluster::ConditionKind;
-use hikyaku_metadata::{Attributes, CreateQueue, TenantId};
+use hikyaku_metadata::{CreateQueue, TenantId};
 use hikyaku_raft::{BoxedStream, Net};
 use hikyaku_test_node::Wires;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -16,6 +16,7 @@ use tokio::time::{sleep, timeout};
 use super::health::reporters;
 use super::queue;
 use super::routers::{router_over, router_with_limit};
+use super::support::new_queue;
 use super::three_nodes::{cluster, disks};
 
 /// The largest message that the routers accept.
@@ -95,13 +96,10 @@ async fn a_router_loads_a_catalogue_larger_than_one_message() {
     let nodes = cluster(&wires, &disks()).await;
     for number in 0..100 {
         let create = CreateQueue {
-            tenant: TenantId::DEFAULT,
-            name: format!("q{number}"),
-            fifo: false,
-            attributes: Attributes::default(),
             tags: (0..30)
                 .map(|tag| (tag.to_string(), "v".repeat(256)))
                 .collect(),
+            ..new_queue(TenantId::DEFAULT, &format!("q{number}"))
         };
         nodes[0].create_queue(create).await.expect("created");
     }

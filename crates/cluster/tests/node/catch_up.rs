@@ -10,7 +10,7 @@ use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::{Instant, sleep};
 
 use super::membership::join;
-use super::recovery::{lose, receive_all};
+use super::support::{lose, receive_all};
 use super::three_nodes::{cluster, disks};
 use super::{message, queue, send};
 
@@ -32,16 +32,10 @@ async fn reasons_until_ready(node: &Node) -> String {
 
 /// Starts node 9 with an empty volume at the address of a lost node.
 async fn replace(wires: &Wires, lost: u64) -> Arc<Node> {
-    wires.plug(&address(lost));
     NodeBuilder::member(wires, 9, &Arc::new(SimDisk::new(9)))
         .announcing(&address(lost))
         .start()
         .await
-}
-
-async fn restart(wires: &Wires, node: u64, disk: SimDisk) -> Arc<Node> {
-    wires.plug(&address(node));
-    join(wires, node, &Arc::new(disk)).await
 }
 
 async fn five_nodes(wires: &Wires) -> (Vec<Arc<Node>>, Vec<Arc<SimDisk>>) {
@@ -98,7 +92,7 @@ async fn a_stale_volume_is_ready_when_all_its_replicas_are_rebuilt() {
     queue(&nodes[0], "orders", false).await;
     sleep(SETTLED).await;
     lose(&wires, nodes.remove(2)).await;
-    let stale = restart(&wires, 3, image).await;
+    let stale = join(&wires, 3, &Arc::new(image)).await;
     let reasons = reasons_until_ready(&stale).await;
     let replicas = stale.catalogue().replicas_on(3);
     let rebuilt = replicas.values();
@@ -123,7 +117,7 @@ async fn a_restarted_node_is_ready_when_it_has_the_entries_that_it_missed() {
     let missed = applied(&nodes[0]);
     let disk = disks[2].image();
     disk.set_flush_time(Duration::from_millis(500));
-    let restarted = restart(&wires, 3, disk).await;
+    let restarted = join(&wires, 3, &Arc::new(disk)).await;
     let reasons = reasons_until_ready(&restarted).await;
     assert!(applied(&restarted) >= missed, "{reasons}");
 }
@@ -142,7 +136,7 @@ async fn a_node_becomes_ready_although_one_of_its_partitions_has_lost_its_quorum
     }
     // The lowest id is a metadata voter, so the metadata has a quorum again.
     let disk = disks[members[0] as usize - 1].image();
-    let restarted = restart(&wires, members[0], disk).await;
+    let restarted = join(&wires, members[0], &Arc::new(disk)).await;
     reasons_until_ready(&restarted).await;
     let status = restarted.cluster_status().await.expect("known");
     assert!(groups.keys().any(|it| status.leader(*it).is_none()));

@@ -7,12 +7,12 @@ use futures_util::future::join_all;
 use hikyaku_cluster::ConditionKind::{InboundUnreachable, PeerUnreachable};
 use hikyaku_cluster::{ConditionKind, Node};
 use hikyaku_metadata::GroupKey;
+use hikyaku_raft::RaftConfig;
 use hikyaku_records::AuditRecord;
-use hikyaku_test_node::{NodeBuilder, Wires, address};
+use hikyaku_test_node::{Wires, address};
 use tokio::time::{sleep, timeout};
 
-use super::routers::router;
-use super::three_nodes::disks;
+use super::failover::{isolate, start_processes};
 use super::{Expect, bodies, message, queue, send, waiting};
 
 const ROUTER: u64 = 9;
@@ -23,15 +23,7 @@ const OUTAGE_MAX: Duration = Duration::from_secs(10);
 
 /// Three nodes and a router.
 async fn start(wires: &Wires) -> Vec<Arc<Node>> {
-    let mut processes = Vec::new();
-    for (disk, node) in disks().iter().zip(1..) {
-        processes.push(
-            NodeBuilder::founder(&wires.used_by(node), node, disk)
-                .start()
-                .await,
-        );
-    }
-    processes.push(router(&wires.used_by(ROUTER)).await);
+    let processes = start_processes(wires, RaftConfig::default()).await;
     sleep(Duration::from_secs(3)).await;
     processes
 }
@@ -174,10 +166,7 @@ async fn a_router_and_its_long_polls_leave_any_unreachable_node_within_a_second(
         let orders = queue(router, "orders", false).await;
         let clients = async {
             sleep(Duration::from_millis(500)).await;
-            for other in EVERYONE {
-                wires.block(lost, &address(other));
-                wires.block(other, &address(lost));
-            }
+            isolate(&wires, lost);
             tokio::join!(
                 send(router, &orders, vec![message(7)]),
                 queue(router, "refunds", false)

@@ -1,12 +1,12 @@
 //! Who gets the stored digest of a body, and who gets the message alone.
 
-use std::time::Duration;
-
 use hikyaku_cluster::{Node, Outgoing};
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Command, Operation, Reply, RequestId};
+use hikyaku_proto::node::submit_response::Result as Submitted;
+use hikyaku_queue::Reply;
 
-use super::formats::cluster_and_outsider;
+use super::formats::{cluster_and_outsider, submit_as_outsider};
+use super::support::{command, hosted, receive_operation};
 use super::{Expect, message, queue, send, waiting};
 
 /// Begins like a ciphertext.
@@ -52,31 +52,9 @@ async fn peeks_older_routers_and_backups_get_the_message_alone() {
     assert_eq!(page.expect("peeked").messages[0].body, message(1).body);
 
     let partition = orders.descriptor.spread[0];
-    let command = Command {
-        request_id: RequestId(1),
-        not_after: u64::MAX,
-        queue: orders.descriptor.id,
-        descriptor_version: orders.descriptor.version,
-        operation: Operation::Receive {
-            max: 1,
-            visibility_timeout_ms: None,
-            attempt_id: None,
-        },
-    };
-    let request = wire::SubmitRequest {
-        partition: partition.0,
-        command: command.encode().into(),
-        budget_ms: 5_000,
-        known_formats: 11,
-        ..Default::default()
-    };
-    let handle = node.router().partition(partition).expect("hosted");
-    let leader = handle.leadership().leader_node.expect("elected");
-    let response = outsider
-        .submit(leader, request, Duration::from_secs(5))
-        .await;
-    let result = response.expect("responds").result;
-    let Some(wire::submit_response::Result::Answer(answer)) = result else {
+    let receive = command(&orders, 1, receive_operation(1));
+    let result = submit_as_outsider(&outsider, &hosted(node, partition), receive, 11).await;
+    let Submitted::Answer(answer) = result else {
         panic!("{result:?}");
     };
     assert_eq!(answer.bodies, [message(1).body]);

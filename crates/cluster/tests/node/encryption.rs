@@ -16,15 +16,16 @@ use hikyaku_metadata::{
     AddDataKey, Change, Conditional, EnableEncryption, MergeKeyRing, SetTenantState, TenantId,
     TenantState, WrappedKey, Wrapper,
 };
-use hikyaku_proto::node as wire;
-use hikyaku_queue::{Command, Operation, RequestId};
+use hikyaku_proto::node::submit_response::Result as Submitted;
+use hikyaku_queue::{Command, Operation};
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::NodeBuilder;
+use hikyaku_test_support::wait::until;
 use tokio::time::sleep;
 
 use super::digests::{DIGEST, message_with_digest};
-use super::formats::cluster_and_outsider;
-use super::waits::until;
+use super::formats::{cluster_and_outsider, submit_as_outsider};
+use super::support::{command, hosted};
 use super::{Expect, bodies, message, ordered, queue, send, start_ready, try_send, up_to, waiting};
 
 const DEFAULT: TenantId = TenantId::DEFAULT;
@@ -169,10 +170,7 @@ async fn a_long_poll_returns_uncounted_what_it_cannot_decrypt() {
         .await
         .expect("responds")
         .expect("merged");
-    let handle = node
-        .router()
-        .partition(orders.descriptor.spread[0])
-        .expect("hosted");
+    let handle = hosted(&node, orders.descriptor.spread[0]);
     let head = hikyaku_queue::SendMessage {
         id: message(7).id,
         size_bytes: 1,
@@ -181,15 +179,8 @@ async fn a_long_poll_returns_uncounted_what_it_cannot_decrypt() {
         deduplication_id: None,
         options: Default::default(),
     };
-    let command = Command {
-        request_id: RequestId(1),
-        not_after: u64::MAX,
-        queue: orders.descriptor.id,
-        descriptor_version: orders.descriptor.version,
-        operation: Operation::Send {
-            messages: vec![head],
-        },
-    };
+    let messages = vec![head];
+    let command = command(&orders, 1, Operation::Send { messages });
     assert!(
         handle
             .submit(command, vec![body], None, None, false)
@@ -308,32 +299,12 @@ async fn processes_that_cannot_encrypt_store_no_plaintext() {
     let (node, orders) = (&nodes[0], queue(&nodes[0], "orders", false).await);
     let partition = orders.descriptor.spread[0];
     let is_accepted = async |id| {
-        let command = Command {
-            request_id: RequestId(id),
-            not_after: u64::MAX,
-            queue: orders.descriptor.id,
+        let ask = Command {
             descriptor_version: 1,
-            operation: Operation::AskEmpty,
+            ..command(&orders, id, Operation::AskEmpty)
         };
-        let request = wire::SubmitRequest {
-            partition: partition.0,
-            command: command.encode().into(),
-            budget_ms: 5_000,
-            known_formats: 9,
-            ..Default::default()
-        };
-        let leadership = node
-            .router()
-            .partition(partition)
-            .expect("hosted")
-            .leadership();
-        let response = outsider
-            .submit(leadership.leader_node.expect("elected"), request, SETTLE)
-            .await;
-        matches!(
-            response.expect("responds").result,
-            Some(wire::submit_response::Result::Answer(_))
-        )
+        let result = submit_as_outsider(&outsider, &hosted(node, partition), ask, 9).await;
+        matches!(result, Submitted::Answer(_))
     };
     assert!(is_accepted(1).await);
     assert!(matches!(

@@ -9,6 +9,7 @@ use hikyaku_metadata::QueueRecord;
 use hikyaku_test_node::Wires;
 use tokio::task::JoinHandle;
 
+use super::support::spawn_long_poll;
 use super::three_nodes::{cluster, disks};
 use super::{Expect, bodies, message, queue, send, start_with_queue, waiting};
 
@@ -36,12 +37,7 @@ fn consumer(node: &Arc<Node>, queue: &Arc<QueueRecord>, messages: u32) -> JoinHa
 async fn idle_long_polls_write_nothing() {
     let (node, queue) = start_with_queue().await;
     let before = applied(&node);
-    let polls: Vec<_> = (0..100)
-        .map(|_| {
-            let (node, queue) = (Arc::clone(&node), Arc::clone(&queue));
-            tokio::spawn(async move { node.receive(&queue, waiting(20)).await })
-        })
-        .collect();
+    let polls: Vec<_> = (0..100).map(|_| spawn_long_poll(&node, &queue)).collect();
     for poll in polls {
         assert!(poll.await.expect("no panic").expect("answered").is_empty());
     }

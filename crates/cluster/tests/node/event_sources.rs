@@ -13,6 +13,7 @@ use hikyaku_test_node::delivery_of;
 use tokio::time::sleep;
 
 use super::routers::router;
+use super::support::stop_all;
 use super::three_nodes::{cluster, disks};
 
 const TENANT: TenantId = TenantId::DEFAULT;
@@ -99,7 +100,5 @@ async fn the_limit_on_schedules_covers_all_groups_and_partitions() {
         .await
         .expect("exists");
     assert_eq!(router.schedule_count_of(TENANT).await, 6);
-    for node in nodes.into_iter().chain([router]) {
-        node.stop().await;
-    }
+    stop_all(nodes.into_iter().chain([router])).await;
 }

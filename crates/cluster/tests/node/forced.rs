@@ -9,6 +9,7 @@ use hikyaku_queue::{ChosenMessage, PeekFilter};
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::Wires;
 
+use super::support::{read_queue, stop_all};
 use super::three_nodes::{cluster, disks};
 use super::{Expect, bodies, ordered, queue, send, start, up_to, waiting};
 
@@ -110,9 +111,7 @@ async fn a_release_wakes_a_long_poll_and_cannot_end_its_delivery() {
             assert_eq!(deleted, [Ok(())]);
         }
     }
-    for node in nodes {
-        node.stop().await;
-    }
+    stop_all(nodes).await;
 }
 
 /// When the release arrives, the applied state still has the first delivery.
@@ -159,13 +158,10 @@ async fn a_waiting_long_poll_does_not_get_a_message_that_is_moved_by_force() {
             assert_eq!((polled.len(), moved.expect("responds")), (0, vec![true]));
             assert_eq!(node.delete(&orders, &[&handle]).await, [Ok(())]);
         }
-        let parked = nodes[0].read_queue(parked.tenant, &parked.name).await;
-        let parked = parked.expect("responds").expect("exists");
+        let parked = read_queue(&nodes[0], &parked.name).await;
         let left = nodes[0].counts(&orders).await.expect("counted");
         let arrived = nodes[0].counts(&parked).await.expect("counted");
         assert_eq!((left.visible, left.in_flight, arrived.visible), (0, 0, 3));
     }
-    for node in nodes {
-        node.stop().await;
-    }
+    stop_all(nodes).await;
 }

@@ -5,9 +5,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::records;
-use hikyaku_cluster::{ControlError, Node};
+use hikyaku_cluster::{ControlError, Node, PartitionHandle};
 use hikyaku_metadata::{self as metadata, Envelope, JoinNode, JoinNodeError, Reply};
 use hikyaku_proto::node as wire;
+use hikyaku_proto::node::submit_response::Result as Submitted;
 use hikyaku_queue::{
     Command, ExtensionTag, Feature, FormatLevel, Operation, QueueId, QueueOptions, RequestId,
 };
@@ -17,6 +18,8 @@ use hikyaku_test_node::delivery_of;
 use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::sleep;
 
+use super::failover::metadata_leader;
+use super::support::{command, hosted, new_queue};
 use super::three_nodes::{cluster, disks};
 use super::{message, queue, queue_with, send};
 
@@ -34,6 +37,51 @@ pub async fn cluster_and_outsider() -> (Vec<Arc<Node>>, Peers) {
     identity.belongs_to(nodes[0].cluster_id()).expect("is new");
     let addresses = (1..=3).map(|node| (node, address(node)));
     (nodes, Peers::new(Arc::new(wires), identity, addresses))
+}
+
+/// Submits a command to the leader of a partition, as a router that knows the formats up to a level.
+pub async fn submit_as_outsider(
+    outsider: &Peers,
+    replica: &PartitionHandle,
+    command: Command,
+    known_formats: u32,
+) -> Submitted {
+    let request = wire::SubmitRequest {
+        partition: replica.partition().0,
+        command: command.encode().into(),
+        budget_ms: 5_000,
+        known_formats,
+        ..Default::default()
+    };
+    let leader = replica.leadership().leader_node.expect("elected");
+    let response = outsider.submit(leader, request, SETTLE).await;
+    response.expect("responds").result.expect("has a result")
+}
+
+/// The same for a command to the leader of the metadata.
+async fn execute_as_outsider(
+    outsider: &Peers,
+    leader: u64,
+    request_id: u128,
+    command: metadata::Command,
+    known_formats: u32,
+) -> Result<Reply, metadata::DecodeError> {
+    let envelope = Envelope {
+        request_id: RequestId(request_id),
+        not_after: u64::MAX,
+        command,
+    };
+    let request = wire::ControlRequest {
+        command: envelope.encode().into(),
+        known_formats,
+        ..Default::default()
+    };
+    let response = outsider.control(leader, request, SETTLE).await;
+    let result = response.expect("responds").result;
+    let Some(wire::control_response::Result::Answer(answer)) = result else {
+        panic!("{result:?}");
+    };
+    Reply::decode(&answer.reply)
 }
 
 /// The level in a partition's own state after a send.
@@ -149,19 +197,14 @@ async fn usage_blames_the_level_only_if_the_node_can_confirm_it() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_older_node_cannot_join_a_finalized_cluster() {
     let (nodes, outsider) = cluster_and_outsider().await;
-    let leader = nodes.iter().find(|it| it.control().leads().is_some());
-    let leader = leader.expect("elected");
-    let envelope = Envelope {
-        request_id: RequestId(1),
-        not_after: u64::MAX,
-        command: metadata::Command::JoinNode(JoinNode {
-            node: OUTSIDER,
-            address: address(OUTSIDER),
-            zone: String::new(),
-            certificate_name: None,
-            storage: true,
-        }),
-    };
+    let leader = metadata_leader(&nodes);
+    let join = metadata::Command::JoinNode(JoinNode {
+        node: OUTSIDER,
+        address: address(OUTSIDER),
+        zone: String::new(),
+        certificate_name: None,
+        storage: true,
+    });
     let level = FormatLevel::LATEST.0;
     let replies = [
         (0, Err(metadata::DecodeError::UnknownVersion(level as u8))),
@@ -169,20 +212,8 @@ async fn an_older_node_cannot_join_a_finalized_cluster() {
         (level, Ok(Ok(metadata::Joined::New))),
     ];
     for (known_formats, expected) in replies {
-        let request = wire::ControlRequest {
-            command: envelope.encode().into(),
-            known_formats,
-            ..Default::default()
-        };
-        let response = outsider.control(leader.id(), request, SETTLE).await;
-        let result = response.expect("responds").result;
-        let Some(wire::control_response::Result::Answer(answer)) = result else {
-            panic!("{result:?}");
-        };
-        assert_eq!(
-            Reply::decode(&answer.reply),
-            expected.map(Reply::NodeJoined)
-        );
+        let reply = execute_as_outsider(&outsider, leader, 1, join.clone(), known_formats);
+        assert_eq!(reply.await, expected.map(Reply::NodeJoined));
     }
 }
 
@@ -211,11 +242,8 @@ async fn an_older_router_cannot_separate_an_option_from_its_tag() {
     };
     let create = |key: &str| {
         metadata::Command::CreateQueue(metadata::CreateQueue {
-            tenant: metadata::TenantId::DEFAULT,
-            name: "jobs".to_owned(),
-            fifo: false,
-            attributes: metadata::Attributes::default(),
             tags: tags(key),
+            ..new_queue(metadata::TenantId::DEFAULT, "jobs")
         })
     };
     let steps = [
@@ -230,51 +258,25 @@ async fn an_older_router_cannot_separate_an_option_from_its_tag() {
         (set(None), 12, false),
     ];
     for (id, (command, known_formats, is_rejected)) in (1..).zip(steps) {
-        let envelope = Envelope {
-            request_id: RequestId(id),
-            not_after: u64::MAX,
-            command,
-        };
-        let request = wire::ControlRequest {
-            command: envelope.encode().into(),
-            known_formats,
-            ..Default::default()
-        };
-        let response = outsider.control(leader.id(), request, SETTLE).await;
-        let result = response.expect("responds").result;
-        let Some(wire::control_response::Result::Answer(answer)) = result else {
-            panic!("{result:?}");
-        };
-        let reply = Reply::decode(&answer.reply).expect("is valid");
+        let reply = execute_as_outsider(&outsider, leader.id(), id, command, known_formats);
+        let reply = reply.await.expect("is valid");
         assert_eq!(reply == Reply::Late, is_rejected, "step {id}: {reply:?}");
     }
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_older_router_is_rejected_only_for_queues_with_newer_fields() {
-    use wire::submit_response::Result::{Answer, Refused};
+    use Submitted::{Answer, Refused};
     let (nodes, outsider) = cluster_and_outsider().await;
-    let mut descriptor = queue(&nodes[0], "orders", false).await.descriptor.clone();
-    let (queue, partition) = (descriptor.id, descriptor.spread[0]);
-    let handle = nodes[0].router().partition(partition).expect("hosted");
+    let orders = queue(&nodes[0], "orders", false).await;
+    let mut descriptor = orders.descriptor.clone();
+    let replica = hosted(&nodes[0], descriptor.spread[0]);
     let submit = async |id, operation, known_formats| {
         let command = Command {
-            request_id: RequestId(id),
-            not_after: u64::MAX,
-            queue,
             descriptor_version: 1,
-            operation,
+            ..command(&orders, id, operation)
         };
-        let request = wire::SubmitRequest {
-            partition: partition.0,
-            command: command.encode().into(),
-            budget_ms: 5_000,
-            known_formats,
-            ..Default::default()
-        };
-        let leader = handle.leadership().leader_node.expect("elected");
-        let response = outsider.submit(leader, request, SETTLE).await;
-        response.expect("responds").result.expect("has a result")
+        submit_as_outsider(&outsider, &replica, command, known_formats).await
     };
     assert!(matches!(submit(1, Operation::AskEmpty, 0).await, Answer(_)));
 
@@ -310,31 +312,16 @@ async fn an_older_router_gets_expired_dead_letters_in_a_form_that_it_can_decode(
     send(&nodes[0], &jobs, vec![expiring]).await;
     sleep(SETTLE).await;
 
-    let partition = dead.descriptor.spread[0];
-    let handle = nodes[0].router().partition(partition).expect("hosted");
-    for (known_formats, is_expired) in [(8, false), (9, true)] {
-        let command = Command {
-            request_id: RequestId(known_formats.into()),
-            not_after: u64::MAX,
-            queue: dead.descriptor.id,
-            descriptor_version: dead.descriptor.version,
-            operation: Operation::Receive {
-                max: 1,
-                visibility_timeout_ms: Some(1_000),
-                attempt_id: None,
-            },
+    let replica = hosted(&nodes[0], dead.descriptor.spread[0]);
+    for (known_formats, is_expired) in [(8_u32, false), (9, true)] {
+        let receive = Operation::Receive {
+            max: 1,
+            visibility_timeout_ms: Some(1_000),
+            attempt_id: None,
         };
-        let request = wire::SubmitRequest {
-            partition: partition.0,
-            command: command.encode().into(),
-            budget_ms: 5_000,
-            known_formats,
-            ..Default::default()
-        };
-        let leader = handle.leadership().leader_node.expect("elected");
-        let response = outsider.submit(leader, request, SETTLE).await;
-        let result = response.expect("responds").result;
-        let Some(wire::submit_response::Result::Answer(answer)) = result else {
+        let receive = command(&dead, known_formats.into(), receive);
+        let result = submit_as_outsider(&outsider, &replica, receive, known_formats).await;
+        let Submitted::Answer(answer) = result else {
             panic!("{result:?}");
         };
         assert_eq!(answer.reply[1] >= FIRST_NEWER_TAG, is_expired);

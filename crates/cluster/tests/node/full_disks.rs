@@ -8,11 +8,14 @@ use hikyaku_cluster::{CallError, Node, Outgoing, SendFailure};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::Wires;
-use tokio::time::Instant;
+use hikyaku_test_support::wait::{Wait, retry, until};
 
+use super::support::{consume, hosted, stop_all};
 use super::three_nodes::{cluster, disks};
-use super::waits::until;
-use super::{message, queue, try_send, up_to};
+use super::{message, queue, try_send};
+
+/// How long a cluster may take to use new space.
+const RECOVERY: Wait = Wait::for_secs(120).every_ms(1_000);
 
 /// Leaves a disk no free space.
 fn fill(disk: &SimDisk) {
@@ -44,48 +47,22 @@ async fn send_all_until_refused(node: &Node, queue: &QueueRecord, message: &Outg
     panic!("the disks are never full");
 }
 
-/// Receives and deletes so many messages. Each step has to succeed.
-async fn drain(node: &Node, queue: &QueueRecord, messages: usize) {
-    let mut deleted = 0;
-    while deleted < messages {
-        let received = node.receive(queue, up_to(10)).await;
-        let received = received.expect("receives go on");
-        assert!(!received.is_empty(), "{deleted} of {messages} are there");
-        let handles: Vec<&str> = received.iter().map(|m| m.receipt_handle.as_str()).collect();
-        let answers = node.delete(queue, &handles).await;
-        assert!(answers.iter().all(Result::is_ok), "deletes go on");
-        deleted += received.len();
-    }
-}
-
 /// Waits until sends are accepted, two minutes at most.
 async fn sends_come_back(node: &Node, queue: &QueueRecord) {
-    let until = Instant::now() + Duration::from_secs(120);
-    while let Err(refused) = try_send(node, queue, vec![large()]).await {
-        assert!(Instant::now() < until, "{refused:?}");
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
+    let send = async || try_send(node, queue, vec![large()]).await.map_err(retry);
+    RECOVERY.poll(send).await.expect("sends come back");
 }
 
 /// The node that leads the queue's first partition. Waits until there is one.
 async fn leader(nodes: &[Arc<Node>], queue: &QueueRecord) -> u64 {
     let home = queue.descriptor.spread[0];
-    let leads = |node: &&Arc<Node>| {
-        let partition = node.router().partition(home).expect("hosted");
-        partition.leadership().serving
-    };
+    let leads = |node: &&Arc<Node>| hosted(node, home).leadership().serving;
     until("a node leads", || nodes.iter().any(|node| leads(&node))).await;
     nodes.iter().find(leads).expect("a node leads").id()
 }
 
 fn disk_of(disks: &[Arc<SimDisk>], node: u64) -> &SimDisk {
     &disks[usize::try_from(node).expect("a small number") - 1]
-}
-
-async fn stop(nodes: Vec<Arc<Node>>) {
-    for node in nodes {
-        node.stop().await;
-    }
 }
 
 /// The nodes that report that they refuse new messages.
@@ -108,7 +85,7 @@ async fn an_operator_sees_whose_disk_is_full() {
     disks[1].set_capacity(None);
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert!(refusing(&nodes[0]).await.is_empty());
-    stop(nodes).await;
+    stop_all(nodes).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -120,10 +97,10 @@ async fn full_disks_of_both_followers_stop_sends_and_nothing_else() {
     let followers = (1..=3).filter(|node| *node != leader);
     followers.for_each(|node| fill(disk_of(&disks, node)));
     let taken = send_until_refused(&nodes[0], &orders).await;
-    drain(&nodes[0], &orders, taken).await;
+    consume(&nodes[0], &orders, taken).await;
     disks.iter().for_each(|disk| disk.set_capacity(None));
     sends_come_back(&nodes[0], &orders).await;
-    stop(nodes).await;
+    stop_all(nodes).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -147,12 +124,9 @@ async fn leadership_leaves_a_full_disk_and_comes_back() {
     };
     assert_eq!(leads(), 0);
     disk_of(&disks, full).set_capacity(None);
-    let until = Instant::now() + Duration::from_secs(120);
-    while leads() == 0 {
-        assert!(Instant::now() < until, "it leads nothing any more");
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
-    stop(nodes).await;
+    let returned = RECOVERY.until("leadership", async || Ok(leads() > 0));
+    returned.await.expect("it leads again");
+    stop_all(nodes).await;
 }
 
 /// It falls behind like a node that failed, and catches up later.
@@ -175,19 +149,13 @@ async fn one_full_disk_keeps_its_reserve_while_the_others_go_on() {
     let home = orders.descriptor.spread[0];
     let applied = |node: u64| {
         let node = nodes.iter().find(|it| it.id() == node).expect("one");
-        node.router()
-            .partition(home)
-            .expect("hosted")
-            .applied_index()
+        hosted(node, home).applied_index()
     };
     assert!(applied(full) + 100 < applied(leader));
     disk_of(&disks, full).set_capacity(None);
-    let until = Instant::now() + Duration::from_secs(120);
-    while applied(full) < applied(leader) {
-        assert!(Instant::now() < until, "it does not catch up");
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
-    stop(nodes).await;
+    let caught_up = RECOVERY.until("entries", async || Ok(applied(full) >= applied(leader)));
+    caught_up.await.expect("it catches up");
+    stop_all(nodes).await;
 }
 
 /// No disk is replaced and no message sent meanwhile.
@@ -201,9 +169,9 @@ async fn consumers_make_room_on_full_disks() {
     }
     let taken = send_until_refused(&nodes[0], &orders).await;
     assert!(taken > 300, "{taken}");
-    drain(&nodes[0], &orders, taken).await;
+    consume(&nodes[0], &orders, taken).await;
     sends_come_back(&nodes[0], &orders).await;
-    stop(nodes).await;
+    stop_all(nodes).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -214,7 +182,7 @@ async fn consumers_make_room_on_the_full_disk_of_a_node_alone() {
     disk.set_capacity(Some(disk.used_bytes() + (2 << 20)));
     let taken = send_until_refused(&node, &orders).await;
     assert!(taken > 100, "{taken}");
-    drain(&node, &orders, taken).await;
+    consume(&node, &orders, taken).await;
     sends_come_back(&node, &orders).await;
     node.stop().await;
 }
@@ -233,7 +201,7 @@ async fn deleting_a_few_very_large_messages_makes_room() {
     let taken = send_all_until_refused(&node, &orders, &very_large).await;
     assert!(taken > 20, "{taken}");
     tokio::time::sleep(Duration::from_secs(5)).await;
-    drain(&node, &orders, taken).await;
+    consume(&node, &orders, taken).await;
     sends_come_back(&node, &orders).await;
     node.stop().await;
 }

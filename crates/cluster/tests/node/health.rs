@@ -7,7 +7,7 @@ use hikyaku_cluster::{ConditionKind, Node};
 use hikyaku_metadata::{Command, GroupKey, ReplicaId, Reply, StartMove};
 use hikyaku_queue::PartitionId;
 use hikyaku_storage::SimDisk;
-use hikyaku_test_node::{Wires, address};
+use hikyaku_test_node::Wires;
 use tokio::time::sleep;
 
 use super::membership::{join, wait_for_record};
@@ -50,7 +50,7 @@ async fn a_routers_condition_is_shown_until_it_is_cleared_or_the_router_stops() 
 async fn a_joining_replica_is_reported_while_it_makes_no_progress() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
-    wires.unplug(&address(4));
+    wires.close_port(4);
     let _joining = join(&wires, 4, &Arc::new(SimDisk::new(4))).await;
     wait_for_record(&nodes[0], 4, |_| true).await;
     let group = GroupKey::Partition(PartitionId(0));
@@ -72,7 +72,7 @@ async fn a_joining_replica_is_reported_while_it_makes_no_progress() {
     assert!(reporters(&nodes[0], kind).await.is_empty());
     sleep(Duration::from_secs(25)).await;
     assert_eq!(reporters(&nodes[0], kind).await, [4]);
-    wires.plug(&address(4));
+    wires.open_port(4);
     sleep(Duration::from_secs(20)).await;
     assert!(reporters(&nodes[0], kind).await.is_empty());
 }

@@ -7,6 +7,7 @@ use futures_util::future::{join, join_all};
 use hikyaku_cluster::{Node, Outgoing};
 use hikyaku_metadata::{Attributes, QueueRecord};
 use hikyaku_queue::{ExtensionTag, QueueOptions};
+use hikyaku_test_support::wait::until;
 use tokio::time::{Instant, sleep};
 
 use super::entries::applied;
@@ -22,7 +23,7 @@ fn grouped(number: u8) -> Outgoing {
 /// A queue that has reached its limit by delivering one message, the handle of that message, and three that wait.
 async fn at_limit(tag: ExtensionTag, value: &str) -> (Arc<Node>, Arc<QueueRecord>, String) {
     let (node, _) = start_with_queue().await;
-    super::waits::until("the cluster is finalized", || {
+    until("the cluster is finalized", || {
         node.catalogue().formats() >= tag.level()
     })
     .await;

@@ -12,10 +12,10 @@ use hikyaku_metadata::{
 };
 use hikyaku_raft::RaftConfig;
 use hikyaku_test_node::Wires;
+use hikyaku_test_support::wait::until;
 use tokio::time::{Instant, sleep};
 
 use super::failover::{isolate, metadata_leader, start_processes};
-use super::waits::until;
 
 const MAIN: &str = "main";
 const URL: &str = "https://issuer.test";

@@ -5,34 +5,20 @@ use std::time::Duration;
 
 use super::records;
 use bytes::Bytes;
-use hikyaku_cluster::{Clock, Node};
+use hikyaku_cluster::Node;
 use hikyaku_metadata::TenantId;
 use hikyaku_records::{JournalEntry, JournalError, JournalId, JournalPosition};
 use hikyaku_storage::SimDisk;
-use hikyaku_test_node::{NodeBuilder, Wires};
-use tokio::time::Instant;
+use hikyaku_test_node::Wires;
+use hikyaku_test_support::wait::until;
 
-use super::three_nodes::cluster;
-use super::waits::until;
-use super::{message, queue, send, start, start_ready};
+use super::three_nodes::{cluster, disks};
+use super::{message, queue, send, start};
 
 const JOURNAL: JournalId = JournalId {
     name: "test",
     retention: Duration::from_secs(600),
 };
-
-/// Its wall clock follows the paused time. The real one falls behind, and the cluster would step back to it.
-struct PausedClock(Instant);
-
-impl Clock for PausedClock {
-    fn elapsed(&self) -> Duration {
-        self.0.elapsed()
-    }
-
-    fn wall_ms(&self) -> u64 {
-        1_800_000_000_000 + self.elapsed().as_millis() as u64
-    }
-}
 
 async fn append(node: &Arc<Node>, numbers: &[u8]) {
     let bodies = numbers.iter().map(|it| Bytes::from(vec![*it]));
@@ -69,8 +55,7 @@ pub async fn finalized(node: &Node) {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn every_node_reads_every_acknowledged_append_in_order() {
-    let disks: Vec<_> = (1..=3).map(|seed| Arc::new(SimDisk::new(seed))).collect();
-    let nodes = cluster(&Wires::default(), &disks).await;
+    let nodes = cluster(&Wires::default(), &disks()).await;
     finalized(&nodes[0]).await;
     assert_eq!(read(&nodes[0], JournalPosition::default()).await, []);
     assert!(
@@ -99,9 +84,7 @@ async fn every_node_reads_every_acknowledged_append_in_order() {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_seek_finds_the_first_entry_of_a_time_until_it_expires() {
-    let mut builder = NodeBuilder::standalone(&Arc::new(SimDisk::new(1)));
-    builder.clock = Arc::new(PausedClock(Instant::now()));
-    let node = start_ready(builder).await;
+    let node = start(&Arc::new(SimDisk::new(1))).await;
     finalized(&node).await;
     for number in 0..20 {
         append(&node, &[number, number]).await;

@@ -17,7 +17,7 @@ use hikyaku_test_node::delivery_of;
 use tokio::time::{sleep, timeout};
 
 use super::encryption;
-use super::memory::cluster_with;
+use super::support::{cluster_with, hosted};
 
 const PAST_MS: u64 = 1_000;
 const FUTURE_MS: u64 = 7_000_000_000_000;
@@ -42,7 +42,7 @@ async fn create(
         next: Some(Tick::at(at_ms)),
         last_tick_ms: None,
     };
-    delivery_of(&node)
+    delivery_of(node)
         .put_timer(group, put, key.to_owned().into())
         .await
 }
@@ -68,7 +68,7 @@ async fn fire(
         backlog_max: 1,
         is_current: false,
     };
-    delivery_of(&node)
+    delivery_of(node)
         .emit(
             group,
             group.timer_partition(&timer.key),
@@ -94,7 +94,7 @@ async fn every_node_reads_and_lists_what_another_has_written() {
         let mut listed = Vec::new();
         for has_more in [true, true, false] {
             let after = listed.len().checked_sub(1).map(|last| keys[last].as_str());
-            let list = delivery_of(&node)
+            let list = delivery_of(node)
                 .list_timers(&group, "key-", after, None, 7)
                 .await
                 .expect("listed");
@@ -130,7 +130,7 @@ async fn only_a_due_tick_wakes_its_leader_and_counts_as_late() {
         assert_eq!(join_all(waits).await.iter().flatten().count(), leaders);
         let late = nodes
             .iter()
-            .filter(|node| delivery_of(&node).tick_statistics().lateness_ms > 0);
+            .filter(|node| delivery_of(node).tick_statistics().lateness_ms > 0);
         assert_eq!(late.count(), leaders);
     }
 }
@@ -152,7 +152,7 @@ async fn timers_that_fill_the_memory_budget_still_fire_once() {
         create(node, &group, "first", PAST_MS).await,
         Err(CallError::MemoryFull)
     );
-    let timer = delivery_of(&node)
+    let timer = delivery_of(node)
         .timer(&group, "first")
         .await
         .expect("read")
@@ -177,10 +177,7 @@ async fn definitions_and_ticks_are_encrypted() {
         .expect("created");
     assert_eq!(stored.definition, "secret");
     assert_eq!(fire(&node, &group, &stored.timer).await, Ok(vec![Ok(())]));
-    let partition = node
-        .router()
-        .partition(group.timer_partition("secret"))
-        .expect("hosted");
+    let partition = hosted(&node, group.timer_partition("secret"));
     let mut names = [stored.timer.version; 2];
     names[1].index = partition.applied_index();
     let bodies = partition

@@ -4,6 +4,7 @@ use hikyaku_metadata::Attributes;
 use hikyaku_queue::QueueOptions;
 
 use super::formats::cluster_and_outsider;
+use super::support::delete_all;
 use super::{Expect, bodies, message, queue_with, send, up_to};
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -18,15 +19,6 @@ async fn a_large_batch_is_forwarded_to_its_leader() {
         send(node, &orders, (0..200).map(message).collect()).await;
         let received = node.received(&orders, up_to(200)).await;
         assert_eq!(bodies(&received), Vec::from_iter(0..200_u8));
-        let handles: Vec<&str> = received
-            .iter()
-            .map(|message| &*message.receipt_handle)
-            .collect();
-        assert!(
-            node.delete(&orders, &handles)
-                .await
-                .iter()
-                .all(Result::is_ok)
-        );
+        delete_all(node, &orders, &received).await;
     }
 }

@@ -5,6 +5,7 @@ use hikyaku_metadata::Attributes;
 use hikyaku_queue::{GroupBacklog, Limit, QueueOptions};
 use hikyaku_test_node::Wires;
 
+use super::support::stop_all;
 use super::three_nodes::{cluster, disks};
 use super::{Expect, message, queue_with, send, up_to};
 
@@ -55,7 +56,5 @@ async fn every_node_names_the_limits_that_hold_a_short_and_a_long_queue() {
             assert_eq!(node.counts(&jobs).await.expect("counted").held, waiting + 2);
         }
     }
-    for node in &nodes {
-        node.stop().await;
-    }
+    stop_all(&nodes).await;
 }

@@ -35,13 +35,12 @@ mod slow_disks;
 mod spread;
 mod stale_volumes;
 mod storage_quota;
+mod support;
 mod tenant_limits;
 mod three_nodes;
 mod time;
 mod two_voters;
-mod waits;
 
-use std::collections::BTreeMap;
 use std::future::Future;
 use std::sync::Arc;
 use std::task::Poll;
@@ -49,17 +48,23 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_cluster::{
-    CallError, Clock, ControlError, HandleError, Node, Outgoing, ReceiveRequest, Received,
-    SendFailure,
+    CallError, ControlError, HandleError, Node, Outgoing, ReceiveRequest, Received, SendFailure,
 };
 use hikyaku_metadata::{
     Attributes, CreateQueue, CreateQueueError, PurgeQueueError, QueueRecord, SetAttributes,
     TenantId,
 };
-use hikyaku_queue::{Command, MessageId, Operation, Reply, RequestId, Sent};
+use hikyaku_queue::{MessageId, Operation, Reply, RequestId, Sent};
 use hikyaku_records::Records;
 use hikyaku_storage::{CrashKind, SimDisk};
 use hikyaku_test_node::NodeBuilder;
+use hikyaku_test_support::wait as waits;
+use hikyaku_test_support::wait::{Wait, retry};
+
+use crate::support::{
+    command, consume, create_queue, delete_all, hosted, new_queue, receive_operation,
+    spawn_long_poll,
+};
 
 async fn start(disk: &Arc<SimDisk>) -> Arc<Node> {
     start_ready(NodeBuilder::standalone(disk)).await
@@ -112,18 +117,11 @@ async fn queue_with(
     attributes: Attributes,
 ) -> Arc<QueueRecord> {
     let create = CreateQueue {
-        tenant: TenantId::DEFAULT,
-        name: name.to_owned(),
         fifo,
         attributes,
-        tags: BTreeMap::new(),
+        ..new_queue(TenantId::DEFAULT, name)
     };
-    node.create_queue(create).await.expect("created");
-    let found = node
-        .find_queue(TenantId::DEFAULT, name)
-        .await
-        .expect("answered");
-    found.expect("just created")
+    create_queue(node, create).await
 }
 
 /// A node and a standard queue.
@@ -193,8 +191,7 @@ async fn a_message_is_sent_received_and_deleted() {
     assert_eq!(bodies(&received), [1, 2]);
     assert_eq!(received[0].receive_count, 1);
     assert!(node.received(&queue, up_to(10)).await.is_empty());
-    let handles: Vec<&str> = received.iter().map(|m| m.receipt_handle.as_str()).collect();
-    assert_eq!(node.delete(&queue, &handles).await, [Ok(()), Ok(())]);
+    delete_all(&node, &queue, &received).await;
     let counts = node.counts(&queue).await.expect("counted");
     assert_eq!(
         (counts.visible, counts.in_flight, counts.delayed),
@@ -236,10 +233,7 @@ async fn fifo_keeps_order_and_drops_duplicates() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_long_poll_wakes_when_a_message_comes() {
     let (node, queue) = start_with_queue().await;
-    let poll = {
-        let (node, queue) = (Arc::clone(&node), Arc::clone(&queue));
-        tokio::spawn(async move { node.receive(&queue, waiting(20)).await })
-    };
+    let poll = spawn_long_poll(&node, &queue);
     tokio::time::sleep(Duration::from_secs(5)).await;
     send(&node, &queue, vec![message(4)]).await;
     let received = poll.await.expect("no panic").expect("received");
@@ -280,23 +274,11 @@ async fn a_grant_whose_client_has_gone_is_returned_uncounted() {
 async fn a_receive_that_was_given_up_hands_nothing_out() {
     let (node, queue) = start_with_queue().await;
     let home = queue.descriptor.spread[0];
-    let handle = node.router().partition(home).expect("hosted");
-    let command = |number, operation| Command {
-        request_id: RequestId(number),
-        not_after: u64::MAX,
-        queue: queue.descriptor.id,
-        descriptor_version: queue.descriptor.version,
-        operation,
-    };
+    let handle = hosted(&node, home);
     let receive = |number| {
-        let operation = Operation::Receive {
-            max: 10,
-            visibility_timeout_ms: None,
-            attempt_id: None,
-        };
         let until = tokio::time::Instant::now() + Duration::from_secs(20);
         handle.submit(
-            command(number, operation),
+            command(&queue, number, receive_operation(10)),
             Vec::new(),
             Some(until),
             None,
@@ -309,7 +291,7 @@ async fn a_receive_that_was_given_up_hands_nothing_out() {
             deliveries: Vec::new(),
         };
         handle.submit(
-            command(number + 100, operation),
+            command(&queue, number + 100, operation),
             Vec::new(),
             None,
             None,
@@ -395,29 +377,11 @@ async fn a_full_disk_refuses_sends_and_lets_receives_and_deletes_go_on() {
         assert!(accepted < 10_000, "the disk is never full");
     };
     assert_eq!(refused, SendFailure::Call(CallError::DiskFull));
-    let mut deleted = 0;
-    while deleted < accepted {
-        let received = node
-            .receive(&queue, up_to(10))
-            .await
-            .expect("receives go on");
-        assert!(!received.is_empty(), "what was accepted can be received");
-        let handles: Vec<&str> = received.iter().map(|m| m.receipt_handle.as_str()).collect();
-        assert!(
-            node.delete(&queue, &handles)
-                .await
-                .iter()
-                .all(Result::is_ok)
-        );
-        deleted += received.len();
-    }
+    consume(&node, &queue, accepted).await;
     disk.set_capacity(None);
-    let mut tries = 0;
-    while try_send(&node, &queue, vec![large()]).await.is_err() {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        tries += 1;
-        assert!(tries < 60, "sends come back without a restart");
-    }
+    let send = async || try_send(&node, &queue, vec![large()]).await.map_err(retry);
+    let sent = Wait::for_secs(60).every_ms(1_000).poll(send).await;
+    sent.expect("sends come back without a restart");
     node.stop().await;
 }
 
@@ -444,14 +408,7 @@ async fn purge_and_delete_are_points_in_time() {
             .expect("answered"),
         None
     );
-    let create = CreateQueue {
-        tenant: TenantId::DEFAULT,
-        name: "q".to_owned(),
-        fifo: false,
-        attributes: Attributes::default(),
-        tags: BTreeMap::new(),
-    };
-    let refused = node.create_queue(create).await;
+    let refused = node.create_queue(new_queue(TenantId::DEFAULT, "q")).await;
     assert!(matches!(
         refused,
         Err(ControlError::Refused(

@@ -9,12 +9,15 @@ use hikyaku_metadata::{Command, GroupKey, JoinNodeError, NodeState, Reply, Role,
 use hikyaku_queue::PartitionId;
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{NodeBuilder, Wires, address};
+use hikyaku_test_support::wait::Wait;
 
+use super::support::lose;
 use super::three_nodes::{cluster, disks};
 use super::{Expect, bodies, message, queue, send, up_to};
 
 /// How long moves may take, in the test's time.
 const TIME_LIMIT: Duration = Duration::from_secs(600);
+const MOVES: Wait = Wait::for_secs(TIME_LIMIT.as_secs()).every_ms(200);
 
 pub async fn join(wires: &Wires, node: u64, disk: &Arc<SimDisk>) -> Arc<Node> {
     NodeBuilder::member(wires, node, disk)
@@ -38,31 +41,41 @@ fn placement(node: &Node) -> Option<Vec<BTreeSet<u64>>> {
 }
 
 pub async fn wait_until_placed(node: &Node, what: &str, good: impl Fn(&[BTreeSet<u64>]) -> bool) {
-    let moved = async {
-        loop {
-            if placement(node).is_some_and(|groups| good(&groups)) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-    };
-    let moved = tokio::time::timeout(TIME_LIMIT, moved).await;
+    let is_placed = async || Ok(placement(node).is_some_and(|groups| good(&groups)));
+    let moved = MOVES.until(what, is_placed).await;
     assert!(moved.is_ok(), "not {what}: {:?}", placement(node));
+}
+
+/// Waits until every group is on exactly these nodes.
+pub async fn wait_until_on(node: &Node, hosts: impl IntoIterator<Item = u64>) {
+    let hosts = BTreeSet::from_iter(hosts);
+    let are_there = |groups: &[BTreeSet<u64>]| groups.iter().all(|nodes| *nodes == hosts);
+    wait_until_placed(node, &format!("on {hosts:?}"), are_there).await;
+}
+
+/// Waits until every group has three replicas.
+pub async fn wait_until_replicated(node: &Node) {
+    wait_until_placed(node, "replicated", have_three_replicas).await;
+}
+
+/// The same, and until so many nodes have one.
+pub async fn wait_until_spread(node: &Node, count: usize) {
+    wait_until_placed(node, &format!("spread over {count}"), |groups| {
+        let used: BTreeSet<&u64> = groups.iter().flatten().collect();
+        have_three_replicas(groups) && used.len() == count
+    })
+    .await;
+}
+
+fn have_three_replicas(groups: &[BTreeSet<u64>]) -> bool {
+    groups.iter().all(|nodes| nodes.len() == 3)
 }
 
 /// Waits until `node` knows that the state of another node is `good`.
 pub async fn wait_for_record(node: &Node, of: u64, good: impl Fn(NodeState) -> bool) {
-    let known = async {
-        loop {
-            let cluster = node.catalogue().cluster();
-            let record = cluster.as_ref().and_then(|cluster| cluster.node(of));
-            if record.is_some_and(|record| good(record.state)) {
-                return;
-            }
-            tokio::time::sleep(Duration::from_millis(200)).await;
-        }
-    };
-    let known = tokio::time::timeout(TIME_LIMIT, known).await;
+    let state = || Some(node.catalogue().cluster()?.node(of)?.state);
+    let is_good = async || Ok(state().is_some_and(&good));
+    let known = MOVES.until("a state", is_good).await;
     assert!(known.is_ok(), "node {of} never gets there");
 }
 
@@ -88,11 +101,7 @@ async fn three_nodes_become_five_and_three_again_and_nothing_is_lost() {
     for (disk, node) in more.iter().zip(4..) {
         nodes.push(join(&wires, node, disk).await);
     }
-    wait_until_placed(&nodes[0], "spread over five", |groups| {
-        let used: BTreeSet<u64> = groups.iter().flatten().copied().collect();
-        groups.iter().all(|nodes| nodes.len() == 3) && used.len() == 5
-    })
-    .await;
+    wait_until_spread(&nodes[0], 5).await;
     for node in &nodes {
         load(node).await;
     }
@@ -100,11 +109,7 @@ async fn three_nodes_become_five_and_three_again_and_nothing_is_lost() {
         let reply = set_state(&nodes[0], node, NodeState::Decommissioned).await;
         assert_eq!(reply, Reply::NodeStateSet(Ok(NodeState::Decommissioning)));
     }
-    wait_until_placed(&nodes[0], "on three again", |groups| {
-        let first = BTreeSet::from([1, 2, 3]);
-        groups.iter().all(|nodes| *nodes == first)
-    })
-    .await;
+    wait_until_on(&nodes[0], [1, 2, 3]).await;
     for node in &nodes {
         load(node).await;
     }
@@ -138,16 +143,10 @@ async fn a_node_can_be_replaced_again_and_again() {
         wait_for_record(&nodes[0], new, |_| true).await;
         let reply = set_state(&nodes[0], old.id(), NodeState::Decommissioned).await;
         assert_eq!(reply, Reply::NodeStateSet(Ok(NodeState::Decommissioning)));
-        let stay: BTreeSet<u64> = nodes.iter().map(|node| node.id()).collect();
-        let what = format!("on {stay:?}");
-        wait_until_placed(&nodes[0], &what, |groups| {
-            groups.iter().all(|nodes| *nodes == stay)
-        })
-        .await;
+        wait_until_on(&nodes[0], nodes.iter().map(|node| node.id())).await;
         let has_left = |state| state == NodeState::Decommissioned;
         wait_for_record(&nodes[0], old.id(), has_left).await;
-        wires.unplug(&address(old.id()));
-        old.stop().await;
+        lose(&wires, &old).await;
     }
 }
 
@@ -163,15 +162,13 @@ async fn a_node_that_was_removed_while_it_was_away_learns_it() {
     let leads = |node: &Arc<Node>| node.control().leads().is_some();
     let away = nodes.iter().position(|node| node.id() < 4 && !leads(node));
     let away = nodes.remove(away.expect("one follows"));
-    wires.unplug(&address(away.id()));
-    away.stop().await;
+    lose(&wires, &away).await;
     set_state(&nodes[0], away.id(), NodeState::Decommissioned).await;
     wait_until_placed(&nodes[0], "without it", |groups| {
         let used: BTreeSet<u64> = groups.iter().flatten().copied().collect();
-        !used.contains(&away.id()) && groups.iter().all(|nodes| nodes.len() == 3)
+        !used.contains(&away.id()) && have_three_replicas(groups)
     })
     .await;
-    wires.plug(&address(away.id()));
     let place = usize::try_from(away.id()).expect("small") - 1;
     let back = join(&wires, away.id(), &disks[place]).await;
     let refused = tokio::time::timeout(TIME_LIMIT, back.refused()).await;

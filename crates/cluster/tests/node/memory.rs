@@ -1,33 +1,18 @@
 //! Nodes that run out of memory for message bodies, for state or for long polls.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_cluster::{
-    BodyMemory, CallError, ConditionKind, Node, NodeSettings, Outgoing, ReceiveError, SendFailure,
+    BodyMemory, CallError, ConditionKind, Node, Outgoing, ReceiveError, SendFailure,
 };
-use hikyaku_metadata::{Attributes, CreateQueue, QueueRecord, TenantId};
-use hikyaku_test_node::{NodeBuilder, Wires};
+use hikyaku_metadata::{CreateQueue, QueueRecord, TenantId};
 use tokio::time::sleep;
 
 use super::health::reporters;
-use super::three_nodes::disks;
-use super::waits::until;
+use super::support::{cluster_with, create_queue, delete_all, new_queue, stop_all};
 use super::{Expect, message, ordered, queue, send, start_with_queue, try_send, up_to, waiting};
-
-pub async fn cluster_with(adjust: impl Fn(&mut NodeSettings)) -> Vec<Arc<Node>> {
-    let wires = Wires::default();
-    let mut nodes = Vec::new();
-    for (disk, node) in disks().iter().zip(1..) {
-        let mut builder = NodeBuilder::founder(&wires, node, disk);
-        adjust(&mut builder.settings);
-        nodes.push(builder.start().await);
-    }
-    until("all are ready", || nodes.iter().all(|it| it.is_ready())).await;
-    nodes
-}
 
 /// Sends to new message groups, and returns the first rejection.
 async fn fill(node: &Node, queue: &QueueRecord) -> Option<SendFailure> {
@@ -43,15 +28,10 @@ async fn fill(node: &Node, queue: &QueueRecord) -> Option<SendFailure> {
 
 async fn fifo_queue_of(node: &Node, tenant: TenantId) -> Arc<QueueRecord> {
     let create = CreateQueue {
-        tenant,
-        name: "own.fifo".to_owned(),
         fifo: true,
-        attributes: Attributes::default(),
-        tags: BTreeMap::new(),
+        ..new_queue(tenant, "own.fifo")
     };
-    node.create_queue(create).await.expect("created");
-    let found = node.find_queue(tenant, "own.fifo").await;
-    found.expect("a response").expect("just created")
+    create_queue(node, create).await
 }
 
 fn other_tenant() -> TenantId {
@@ -82,9 +62,7 @@ async fn a_tenant_that_fills_the_memory_budget_throttles_only_itself() {
         };
         assert_eq!(rejected, SendFailure::Call(CallError::MemoryFull));
         send(node, &quiet, vec![ordered("quiet", 0)]).await;
-        for node in &nodes {
-            node.stop().await;
-        }
+        stop_all(&nodes).await;
     }
 }
 
@@ -168,21 +146,13 @@ async fn the_memory_budget_of_any_replica_throttles_sends() {
             if received.is_empty() {
                 break;
             }
-            let handles: Vec<&str> = received.iter().map(|it| &*it.receipt_handle).collect();
-            assert!(
-                node.delete(&orders, &handles)
-                    .await
-                    .iter()
-                    .all(Result::is_ok)
-            );
+            delete_all(node, &orders, &received).await;
         }
         // Responses are remembered for retries this long.
         sleep(Duration::from_secs(45)).await;
         assert!(!is_reported());
         send(node, &orders, vec![ordered("again", 0)]).await;
-        for node in &nodes {
-            node.stop().await;
-        }
+        stop_all(&nodes).await;
     }
 }
 

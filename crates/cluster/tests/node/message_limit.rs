@@ -9,10 +9,10 @@ use hikyaku_metadata::{Command, NodeState, Role, SetNodeState, TenantId};
 use hikyaku_raft::RaftConfig;
 use hikyaku_storage::{CrashKind, SimDisk};
 use hikyaku_test_node::{NodeBuilder, Wires, address};
+use hikyaku_test_support::wait::until;
 use tokio::time::sleep;
 
 use super::three_nodes::disks;
-use super::waits::until;
 use super::{Expect, message, queue, send, up_to};
 
 const LIMIT: usize = 8 << 10;

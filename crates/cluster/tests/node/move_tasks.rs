@@ -11,8 +11,11 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::MoveTaskId;
 use hikyaku_storage::SimDisk;
-use hikyaku_test_node::{Wires, address};
+use hikyaku_test_node::Wires;
+use hikyaku_test_support::wait::{Wait, retry_unless};
 
+use super::failover::metadata_leader;
+use super::support::{drain, leader_of, lose, read_queue, stop_all};
 use super::three_nodes::{cluster, disks};
 use super::{Expect, bodies, message, queue, queue_with, send, start, up_to};
 
@@ -55,39 +58,17 @@ async fn begin(node: &Node, dead: &QueueRecord, to: &QueueRecord, rate: Option<u
 }
 
 async fn latest(node: &Node) -> MoveTask {
-    let found = node.read_queue(TenantId::DEFAULT, "dead").await;
-    let record = found.expect("answered").expect("is there");
+    let record = read_queue(node, "dead").await;
     record.moves.first().expect("was started").clone()
 }
 
 /// Waits until the task has ended.
 async fn ended(node: &Node) -> MoveTask {
-    let ends = async {
-        loop {
-            let task = latest(node).await;
-            if !task.is_active() {
-                return task;
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
-    };
-    let limit = Duration::from_secs(120);
-    tokio::time::timeout(limit, ends).await.expect("it ends")
-}
-
-/// What is left in a queue, each message once.
-async fn drain(node: &Node, queue: &QueueRecord) -> Vec<u8> {
-    let found = node.find_queue(TenantId::DEFAULT, &queue.name).await;
-    let queue = found.expect("answered").expect("is there");
-    let mut seen = Vec::new();
-    loop {
-        let received = node.received(&queue, up_to(10)).await;
-        if received.is_empty() {
-            seen.sort_unstable();
-            return seen;
-        }
-        seen.extend(bodies(&received));
-    }
+    let ends = Wait::for_secs(120).poll(async || {
+        let task = latest(node).await;
+        retry_unless(!task.is_active(), "it is active").map(|()| task)
+    });
+    ends.await.expect("it ends")
 }
 
 fn all() -> Vec<u8> {
@@ -214,10 +195,7 @@ async fn survives(leader: impl Fn(&[Arc<Node>], &QueueRecord) -> u64) {
     begin(&nodes[0], &dead, &orders, Some(50)).await;
     tokio::time::sleep(Duration::from_secs(2)).await;
     let gone = leader(&nodes, &dead);
-    wires.unplug(&address(gone));
-    nodes[usize::try_from(gone).expect("there are three") - 1]
-        .stop()
-        .await;
+    lose(&wires, &nodes[gone as usize - 1]).await;
     let mut survivors = nodes.iter().filter(|node| node.id() != gone);
     let survivor = survivors.next().expect("two are left");
     assert!(latest(survivor).await.is_active(), "it was in the midst");
@@ -226,28 +204,17 @@ async fn survives(leader: impl Fn(&[Arc<Node>], &QueueRecord) -> u64) {
     assert_eq!(task.moved(), u64::from(LETTERS), "none twice, none not");
     assert_eq!(drain(survivor, &orders).await, all());
     assert!(drain(survivor, &dead).await.is_empty());
-    for node in nodes.iter().filter(|node| node.id() != gone) {
-        node.stop().await;
-    }
+    stop_all(nodes.iter().filter(|node| node.id() != gone)).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_task_goes_on_when_the_leader_of_the_partition_goes() {
-    survives(|nodes, dead| {
-        let home = dead.descriptor.spread[0];
-        let handle = nodes[0].router().partition(home).expect("hosted");
-        handle.leadership().leader_node.expect("known")
-    })
-    .await;
+    survives(|nodes, dead| leader_of(&nodes[0], dead.descriptor.spread[0])).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_task_goes_on_when_the_leader_of_the_metadata_goes() {
-    survives(|nodes, _| {
-        let leads = |node: &&Arc<Node>| node.control().leads().is_some();
-        nodes.iter().find(leads).expect("one leads").id()
-    })
-    .await;
+    survives(|nodes, _| metadata_leader(nodes)).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

@@ -8,9 +8,8 @@ use hikyaku_metadata::{Attributes, PauseQueue, QueueRecord, SetAttributes};
 use hikyaku_queue::{ChosenMessage, WaitsFor};
 use hikyaku_storage::SimDisk;
 
-use super::{
-    Expect, bodies, message, queue, queue_with, send, start, start_with_queue, up_to, waiting,
-};
+use super::support::{drain, spawn_long_poll};
+use super::{Expect, bodies, message, queue, queue_with, send, start, start_with_queue, up_to};
 
 async fn pause(node: &Node, queue: &QueueRecord, paused: bool) {
     let change = PauseQueue {
@@ -63,10 +62,7 @@ async fn a_long_poll_of_a_paused_queue_goes_on_when_it_is_resumed() {
     drop(node);
 
     let node = start(&disk).await;
-    let poll = {
-        let (node, queue) = (Arc::clone(&node), Arc::clone(&queue));
-        tokio::spawn(async move { node.receive(&queue, waiting(20)).await })
-    };
+    let poll = spawn_long_poll(&node, &queue);
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert!(!poll.is_finished(), "it is paused after a restart, too");
     assert_eq!(all(&node, &queue).await[0].waits_for, WaitsFor::Resume);
@@ -131,15 +127,7 @@ async fn chosen_messages_are_removed_and_moved_in_every_partition() {
         assert_eq!(done.expect("answered"), [true]);
     }
     assert_eq!(all(&node, &wide).await.len(), 0);
-    let narrow = node.find_queue(narrow.tenant, "narrow").await;
-    let narrow = narrow.expect("answered").expect("is there");
-    let mut left = Vec::new();
-    while let received = node.received(&narrow, up_to(10)).await
-        && !received.is_empty()
-    {
-        left.extend(bodies(&received));
-    }
-    left.sort_unstable();
+    let left = drain(&node, &narrow).await;
     let mut expected: Vec<u8> = messages
         .iter()
         .skip(1)

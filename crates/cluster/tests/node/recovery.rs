@@ -4,15 +4,19 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{Node, RecoveredGroup, RecoveryError, RecoveryOrder};
-use hikyaku_metadata::{Command, GroupKey, NodeState, QueueRecord, ReplicaDamaged, Role};
+use hikyaku_cluster::{RecoveredGroup, RecoveryError, RecoveryOrder};
+use hikyaku_metadata::{Command, GroupKey, NodeState, ReplicaDamaged, Role};
 use hikyaku_queue::PartitionId;
 use hikyaku_storage::SimDisk;
-use hikyaku_test_node::{NodeBuilder, Wires, address};
+use hikyaku_test_node::{NodeBuilder, Wires};
+use hikyaku_test_support::wait::{Wait, retry};
 
-use super::membership::{join, wait_for_record, wait_until_placed};
+use super::membership::{
+    join, wait_for_record, wait_until_on, wait_until_replicated, wait_until_spread,
+};
+use super::support::{lose, lose_all, receive_all};
 use super::three_nodes::{cluster, disks};
-use super::{Expect, bodies, message, queue, send, try_send, up_to, waiting};
+use super::{Expect, bodies, message, queue, send, up_to};
 
 pub fn order(lost: &[u64]) -> RecoveryOrder {
     RecoveryOrder {
@@ -26,37 +30,18 @@ fn groups(recovered: &[RecoveredGroup]) -> Vec<GroupKey> {
     recovered.iter().map(|it| it.group).collect()
 }
 
-pub async fn lose(wires: &Wires, node: Arc<Node>) {
-    wires.unplug(&address(node.id()));
-    node.stop().await;
-}
-
-/// Receives until so many messages have come.
-pub async fn receive_all(node: &Node, queue: &QueueRecord, messages: usize) -> BTreeSet<u8> {
-    let mut seen = BTreeSet::new();
-    while seen.len() < messages {
-        let received = node.received(queue, waiting(10)).await;
-        assert!(!received.is_empty(), "only {seen:?} are there");
-        seen.extend(bodies(&received));
-    }
-    seen
-}
-
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn what_one_of_three_nodes_has_goes_on() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;
     let orders = queue(&nodes[0], "orders", false).await;
     for number in 0..20 {
-        let sent = try_send(&nodes[0], &orders, vec![message(number)]).await;
-        sent.expect("sent");
+        send(&nodes[0], &orders, vec![message(number)]).await;
     }
     // The last node has all that was acknowledged.
     tokio::time::sleep(Duration::from_secs(2)).await;
     let left = nodes.remove(0);
-    for node in nodes {
-        lose(&wires, node).await;
-    }
+    lose_all(&wires, nodes).await;
     tokio::time::sleep(Duration::from_secs(30)).await;
     let plan = RecoveryOrder {
         plan_only: true,
@@ -85,11 +70,7 @@ async fn what_one_of_three_nodes_has_goes_on() {
     assert_eq!(again, []);
 
     let new = join(&wires, 4, &Arc::new(SimDisk::new(4))).await;
-    wait_until_placed(&left, "on both nodes", |groups| {
-        let both = BTreeSet::from([1, 4]);
-        groups.iter().all(|nodes| *nodes == both)
-    })
-    .await;
+    wait_until_on(&left, [1, 4]).await;
     new.stop().await;
     left.stop().await;
 }
@@ -100,26 +81,17 @@ async fn a_replica_that_is_damaged_while_it_joins_a_single_one_is_replaced() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;
     let left = nodes.remove(0);
-    for node in nodes {
-        lose(&wires, node).await;
-    }
+    lose_all(&wires, nodes).await;
     left.recover(&order(&[2, 3])).await.expect("recovered");
     let new = join(&wires, 4, &Arc::new(SimDisk::new(4))).await;
     let group = GroupKey::Partition(PartitionId(0));
     let joining = || left.catalogue().replicas(group)?.joining();
-    let replica = loop {
-        match joining() {
-            Some((replica, _)) => break replica,
-            None => tokio::time::sleep(Duration::from_millis(1)).await,
-        }
-    };
+    let joins = async || joining().ok_or_else(|| retry("none joins"));
+    let joined = Wait::for_secs(600).every_ms(1).poll(joins).await;
+    let (replica, _) = joined.expect("a replica joins");
     let damaged = Command::ReplicaDamaged(ReplicaDamaged { group, replica });
     left.control().execute(damaged).await.expect("answered");
-    wait_until_placed(&left, "on both nodes", |groups| {
-        let both = BTreeSet::from([1, 4]);
-        groups.iter().all(|nodes| *nodes == both)
-    })
-    .await;
+    wait_until_on(&left, [1, 4]).await;
     let replicas = left.catalogue().replicas(group).expect("placed");
     assert!(!replicas.members.contains_key(&replica));
     new.stop().await;
@@ -136,19 +108,13 @@ async fn a_recovery_that_was_cut_short_goes_on() {
         send(&nodes[0], &orders, vec![message(1)]).await;
         tokio::time::sleep(Duration::from_secs(2)).await;
         let left = nodes.remove(0);
-        for node in nodes {
-            lose(&wires, node).await;
-        }
+        lose_all(&wires, nodes).await;
         let order = order(&[2, 3]);
         let cut = Duration::from_millis(cut_after_ms);
         drop(tokio::time::timeout(cut, left.recover(&order)).await);
         left.recover(&order).await.expect("recovered");
         let new = join(&wires, 4, &Arc::new(SimDisk::new(4))).await;
-        wait_until_placed(&left, "on both nodes", |groups| {
-            let both = BTreeSet::from([1, 4]);
-            groups.iter().all(|nodes| *nodes == both)
-        })
-        .await;
+        wait_until_on(&left, [1, 4]).await;
         assert_eq!(receive_all(&new, &orders, 1).await.len(), 1);
         new.stop().await;
         left.stop().await;
@@ -191,13 +157,11 @@ async fn a_whole_replica_goes_on_beside_an_old_copy() {
     // The metadata are newer than the image too.
     queue(&nodes[0], "later", false).await;
     for number in 0..20 {
-        let sent = try_send(&nodes[0], &orders, vec![message(number)]).await;
-        sent.expect("sent");
+        send(&nodes[0], &orders, vec![message(number)]).await;
     }
     tokio::time::sleep(Duration::from_secs(2)).await;
     lose(&wires, nodes.remove(2)).await;
     lose(&wires, nodes.remove(1)).await;
-    wires.plug(&address(3));
     let old = NodeBuilder::member(&wires, 3, &image).start().await;
     tokio::time::sleep(Duration::from_secs(30)).await;
     assert!(!nodes[0].is_ready(), "the old copy waits for node 2");
@@ -209,11 +173,7 @@ async fn a_whole_replica_goes_on_beside_an_old_copy() {
             .all(|it| it.from.is_some_and(|(node, _)| node == 1))
     );
     assert_eq!(receive_all(&old, &orders, 20).await.len(), 20);
-    wait_until_placed(&nodes[0], "on both nodes", |groups| {
-        let both = BTreeSet::from([1, 3]);
-        groups.iter().all(|nodes| *nodes == both)
-    })
-    .await;
+    wait_until_on(&nodes[0], [1, 3]).await;
     old.stop().await;
 }
 
@@ -225,11 +185,7 @@ async fn a_partition_without_any_replica_starts_anew_when_the_operator_says_so()
     for node in 4..=6 {
         nodes.push(join(&wires, node, &Arc::new(SimDisk::new(node))).await);
     }
-    wait_until_placed(&nodes[0], "spread over six", |groups| {
-        let used: BTreeSet<u64> = groups.iter().flatten().copied().collect();
-        groups.iter().all(|nodes| nodes.len() == 3) && used.len() == 6
-    })
-    .await;
+    wait_until_spread(&nodes[0], 6).await;
     let home = GroupKey::Partition(orders.descriptor.spread[0]);
     send(&nodes[0], &orders, vec![message(1)]).await;
     let on = |group| -> BTreeSet<u64> {
@@ -242,9 +198,7 @@ async fn a_partition_without_any_replica_starts_anew_when_the_operator_says_so()
         "a replica of the metadata is left"
     );
     let (gone, left): (Vec<_>, Vec<_>) = nodes.into_iter().partition(|it| lost.contains(&it.id()));
-    for node in gone {
-        lose(&wires, node).await;
-    }
+    lose_all(&wires, gone).await;
     let lost: Vec<u64> = lost.into_iter().collect();
     let refused = left[0].recover(&order(&lost)).await;
     let is_named = matches!(&refused, Err(RecoveryError::NothingLeft(group)) if *group == home);
@@ -262,10 +216,7 @@ async fn a_partition_without_any_replica_starts_anew_when_the_operator_says_so()
     send(&left[1], &orders, vec![message(2)]).await;
     let received = left[2].received(&orders, up_to(10)).await;
     assert_eq!(bodies(&received), [2]);
-    wait_until_placed(&left[0], "on the three that are left", |groups| {
-        groups.iter().all(|nodes| nodes.len() == 3)
-    })
-    .await;
+    wait_until_replicated(&left[0]).await;
     let replicas = left[0].catalogue().groups().into_values();
     let roles: BTreeSet<bool> = replicas
         .flat_map(|it| it.members.into_values())

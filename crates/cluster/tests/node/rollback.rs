@@ -7,16 +7,17 @@ use std::time::Duration;
 
 use hikyaku_cluster::{Node, RecoveryOrder, Rollback};
 use hikyaku_metadata::{
-    AccessKeyState, Attributes, ChangeAccessKey, Command, CreateAccessKey, CreateQueue, GroupKey,
+    AccessKeyState, Attributes, ChangeAccessKey, Command, CreateAccessKey, GroupKey,
     LOST_AND_FOUND, NodeState, QueueRecord, Reply, SealedSecret, SetAttributes, SetNodeState,
     TenantId,
 };
 use hikyaku_storage::SimDisk;
-use hikyaku_test_node::{Wires, address};
+use hikyaku_test_node::Wires;
 use tokio::time::sleep;
 
-use super::membership::{join, wait_until_placed};
+use super::membership::{join, wait_until_placed, wait_until_replicated, wait_until_spread};
 use super::routers::router;
+use super::support::{lose, new_queue};
 use super::three_nodes::{cluster, disks};
 use super::{Expect, bodies, message, ordered, queue, send, up_to};
 
@@ -41,11 +42,7 @@ impl Cluster {
         for node in 4..=size {
             cluster.start(node, SimDisk::new(node)).await;
         }
-        wait_until_placed(cluster.any(), "on all nodes", |groups| {
-            let used: BTreeSet<&u64> = groups.iter().flatten().collect();
-            groups.iter().all(|nodes| nodes.len() == 3) && used.len() as u64 == size
-        })
-        .await;
+        wait_until_spread(cluster.any(), size as usize).await;
         sleep(SETTLE).await;
         cluster
     }
@@ -67,14 +64,12 @@ impl Cluster {
 
     /// Stops a node and returns an image of its disk.
     async fn stop(&mut self, node: u64) -> SimDisk {
-        self.wires.unplug(&address(node));
-        self.nodes.remove(&node).expect("runs").stop().await;
+        lose(&self.wires, self.nodes.remove(&node).expect("runs")).await;
         self.disks[&node].image()
     }
 
     async fn start(&mut self, node: u64, disk: SimDisk) {
         let disk = Arc::new(disk);
-        self.wires.plug(&address(node));
         self.nodes
             .insert(node, join(&self.wires, node, &disk).await);
         self.disks.insert(node, disk);
@@ -134,13 +129,7 @@ impl Cluster {
 async fn queues_of(node: &Node, tenant: u64) -> Vec<Arc<QueueRecord>> {
     let mut queues = Vec::new();
     for number in 0..8 {
-        let create = CreateQueue {
-            tenant: TenantId::from_random(tenant),
-            name: format!("q{number}"),
-            fifo: false,
-            attributes: Attributes::default(),
-            tags: BTreeMap::new(),
-        };
+        let create = new_queue(TenantId::from_random(tenant), &format!("q{number}"));
         let id = node.create_queue(create).await.expect("created");
         queues.push(node.catalogue().get(id).expect("in the catalogue"));
     }
@@ -223,10 +212,7 @@ async fn queues_that_a_recovery_lost_return_to_their_tenant_and_no_other() {
         assert_eq!(bodies(&node.received(&restored, up_to(10)).await), [1]);
         assert_eq!(reported(&rollback, &queue.name), Some("present"));
     }
-    wait_until_placed(node, "replicated again", |groups| {
-        groups.iter().all(|it| it.len() == 3)
-    })
-    .await;
+    wait_until_replicated(node).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

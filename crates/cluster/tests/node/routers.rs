@@ -6,8 +6,9 @@ use std::time::Duration;
 use hikyaku_cluster::{BodyMemory, CallError, Node, Outgoing, ReceiveError};
 use hikyaku_metadata::TenantId;
 use hikyaku_raft::Net;
-use hikyaku_test_node::{NodeBuilder, Wires, address};
+use hikyaku_test_node::{NodeBuilder, Wires};
 
+use super::support::{leader_of, lose, read_queue, spawn_long_poll};
 use super::three_nodes::{cluster, disks};
 use super::{Expect, bodies, message, queue, send, start_ready, up_to, waiting};
 
@@ -44,10 +45,7 @@ async fn a_router_does_all_that_a_node_with_replicas_does() {
     let deleted = router.delete(&orders, &[&received[0].receipt_handle]).await;
     assert_eq!(deleted, [Ok(())]);
 
-    let poll = {
-        let (router, orders) = (Arc::clone(&router), Arc::clone(&orders));
-        tokio::spawn(async move { router.receive(&orders, waiting(20)).await })
-    };
+    let poll = spawn_long_poll(&router, &orders);
     tokio::time::sleep(Duration::from_secs(2)).await;
     send(&nodes[1], &orders, vec![message(2)]).await;
     let granted = poll.await.expect("no panic").expect("received");
@@ -76,8 +74,7 @@ async fn a_router_sees_at_once_what_was_answered_elsewhere() {
     for number in 0..20 {
         let name = format!("queue-{number}");
         let made = queue(&nodes[number % 3], &name, false).await;
-        let seen = router.read_queue(TenantId::DEFAULT, &name).await;
-        let seen = seen.expect("answered").expect("there");
+        let seen = read_queue(&router, &name).await;
         assert_eq!(seen.descriptor.id, made.descriptor.id);
     }
     let listed = router
@@ -96,12 +93,8 @@ async fn a_router_finds_the_new_leader_when_one_goes() {
     for (number, gone) in [(1, true), (2, false)] {
         send(&router, &orders, vec![message(number)]).await;
         if gone {
-            let handle = nodes[0].router().partition(home).expect("hosted");
-            let leader = handle.leadership().leader_node.expect("known");
-            wires.unplug(&address(leader));
-            nodes[usize::try_from(leader).expect("small") - 1]
-                .stop()
-                .await;
+            let leader = leader_of(&nodes[0], home);
+            lose(&wires, &nodes[leader as usize - 1]).await;
         }
     }
     let received = router.received(&orders, up_to(10)).await;

@@ -7,29 +7,25 @@ use std::time::Duration;
 use hikyaku_cluster::Node;
 use hikyaku_metadata::Feature;
 use hikyaku_queue::PartitionId;
-use hikyaku_test_node::{NodeBuilder, Wires};
+use hikyaku_test_support::wait::until;
 
-use super::three_nodes::disks;
-use super::waits::until;
+use super::support::{cluster_with, stop_all};
 use super::{message, queue, send};
 
 /// Three nodes with more partitions than they need.
 async fn cluster() -> Vec<Arc<Node>> {
-    let wires = Wires::default();
-    let mut nodes = Vec::new();
-    for (disk, node) in disks().iter().zip(1..) {
-        let mut builder = NodeBuilder::founder(&wires, node, disk);
-        builder.settings.partitions = 8;
-        builder.settings.grow_spreads = false;
-        nodes.push(builder.start().await);
-    }
+    let nodes = cluster_with(|settings| {
+        settings.partitions = 8;
+        settings.grow_spreads = false;
+    })
+    .await;
     for node in &nodes {
         let shares = || {
             node.catalogue()
                 .formats()
                 .supports(Feature::SharedPartitions)
         };
-        until("the node is ready", || node.is_ready() && shares()).await;
+        until("partitions are shared", shares).await;
     }
     nodes
 }
@@ -54,9 +50,7 @@ async fn the_queues_of_a_new_cluster_share_one_partition_per_node() {
     until("the partitions have leaders", are_elected).await;
     let leaders: BTreeSet<u64> = homes.iter().filter_map(leader).collect();
     assert_eq!(leaders.len(), 3);
-    for node in nodes {
-        node.stop().await;
-    }
+    stop_all(nodes).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -76,7 +70,5 @@ async fn a_partition_gets_no_new_queues_while_it_is_busy() {
     assert!(!homes(&nodes[1], "while-busy", 6).await.contains(&home));
     tokio::time::sleep(Duration::from_secs(5)).await;
     assert!(homes(&nodes[1], "afterwards", 1).await.contains(&home));
-    for node in nodes {
-        node.stop().await;
-    }
+    stop_all(nodes).await;
 }

@@ -6,6 +6,7 @@ use futures_util::future::join_all;
 use hikyaku_test_node::Wires;
 use tokio::time::{Instant, sleep};
 
+use super::support::delete_all;
 use super::three_nodes::{cluster, disks};
 use super::{Expect, message, queue, send, up_to};
 
@@ -27,10 +28,7 @@ async fn queues_are_created_and_used_while_flushes_take_two_seconds() {
             sleep(Duration::from_millis(170) * u32::from(number)).await;
             send(node, orders, vec![message(number)]).await;
             for received in node.received(orders, up_to(1)).await {
-                assert_eq!(
-                    node.delete(orders, &[&received.receipt_handle]).await,
-                    [Ok(())]
-                );
+                delete_all(node, orders, &[received]).await;
             }
         });
     join_all(clients).await;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{Node, Outgoing, ReceiveRequest, Received};
+use hikyaku_cluster::{Node, Outgoing, ReceiveRequest};
 use hikyaku_metadata::{
     Attributes, Command, JoinNode, Joined, QueueRecord, Reply, SetAttributes, TenantId,
     message_group_partition,
@@ -13,6 +13,7 @@ use hikyaku_queue::{DeduplicationScope, PartitionId};
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::Wires;
 
+use super::support::{handles, read_queue, spawn_long_poll, stop_all};
 use super::three_nodes::{cluster, disks};
 use super::{
     Expect, bodies, message, ordered, queue, queue_with, send, start, try_send, up_to, waiting,
@@ -45,8 +46,7 @@ async fn set_width(node: &Node, queue: &QueueRecord, width: u32) -> Arc<QueueRec
         attributes: wide(width),
     };
     node.set_attributes(change).await.expect("set");
-    let read = node.read_queue(TenantId::DEFAULT, &queue.name).await;
-    read.expect("answered").expect("it exists")
+    read_queue(node, &queue.name).await
 }
 
 /// Two message groups on different partitions.
@@ -67,18 +67,22 @@ fn two_groups(queue: &QueueRecord) -> [String; 2] {
     [(); 2].map(|()| groups.next().expect("there are two"))
 }
 
+/// Receives and deletes until so many different messages have come.
+async fn take_distinct(node: &Node, queue: &QueueRecord, messages: usize) {
+    let mut seen = BTreeSet::new();
+    while seen.len() < messages {
+        let received = node.received(queue, up_to(10)).await;
+        assert!(!received.is_empty(), "{} of {messages}", seen.len());
+        node.delete(queue, &handles(&received)).await;
+        seen.extend(bodies(&received));
+    }
+}
+
 /// Numbered messages, alternately for the two groups.
 fn in_turn(groups: &[String; 2], count: u8) -> Vec<Outgoing> {
     let group = |number: u8| &groups[usize::from(number % 2)];
     (0..count)
         .map(|number| ordered(group(number), number))
-        .collect()
-}
-
-fn handles(received: &[Received]) -> Vec<&str> {
-    received
-        .iter()
-        .map(|it| it.receipt_handle.as_str())
         .collect()
 }
 
@@ -172,10 +176,7 @@ async fn a_long_poll_is_granted_by_the_first_partition_and_counted_by_no_other()
     let queue = by_group(&node).await;
     let groups = two_groups(&queue);
     for round in 0..4 {
-        let poll = {
-            let (node, queue) = (Arc::clone(&node), Arc::clone(&queue));
-            tokio::spawn(async move { node.receive(&queue, waiting(20)).await })
-        };
+        let poll = spawn_long_poll(&node, &queue);
         tokio::time::sleep(Duration::from_secs(3)).await;
         // Both partitions have a message for the one poll at the same moment.
         let both = groups.iter().map(|group| ordered(group, round)).collect();
@@ -201,10 +202,7 @@ async fn what_another_node_grants_too_late_goes_back_uncounted() {
     for (round, node) in (0..).zip(nodes.iter().cycle().take(6)) {
         let found = node.find_queue(TenantId::DEFAULT, &queue.name).await;
         assert!(found.expect("answered").is_some());
-        let poll = {
-            let (node, queue) = (Arc::clone(node), Arc::clone(&queue));
-            tokio::spawn(async move { node.receive(&queue, waiting(20)).await })
-        };
+        let poll = spawn_long_poll(node, &queue);
         tokio::time::sleep(Duration::from_secs(2)).await;
         let both = groups.iter().map(|group| ordered(group, round)).collect();
         send(&nodes[0], &queue, both).await;
@@ -216,9 +214,7 @@ async fn what_another_node_grants_too_late_goes_back_uncounted() {
         node.delete(&queue, &handles(&granted)).await;
         node.delete(&queue, &handles(&others)).await;
     }
-    for node in nodes {
-        node.stop().await;
-    }
+    stop_all(nodes).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -249,13 +245,7 @@ async fn a_standard_queue_is_spread_over_as_many_partitions_as_its_owner_says() 
         let visible = counts.expect("counted").visible;
         assert!((5..=35).contains(&visible), "{visible} of 40 in one of two");
     }
-    let mut seen = BTreeSet::new();
-    while seen.len() < 40 {
-        let received = node.received(&queue, up_to(10)).await;
-        assert!(!received.is_empty(), "{} of 40", seen.len());
-        node.delete(&queue, &handles(&received)).await;
-        seen.extend(bodies(&received));
-    }
+    take_distinct(&node, &queue, 40).await;
     node.stop().await;
 }
 
@@ -263,10 +253,7 @@ async fn a_standard_queue_is_spread_over_as_many_partitions_as_its_owner_says() 
 async fn a_waiting_receive_notices_new_partitions() {
     let node = one_node().await;
     let queue = queue(&node, "orders", false).await;
-    let poll = {
-        let (node, queue) = (Arc::clone(&node), Arc::clone(&queue));
-        tokio::spawn(async move { node.receive(&queue, waiting(20)).await })
-    };
+    let poll = spawn_long_poll(&node, &queue);
     tokio::time::sleep(Duration::from_secs(1)).await;
     let queue = set_width(&node, &queue, 2).await;
     // With so many sends, some go to the new partition.
@@ -310,16 +297,9 @@ async fn a_partition_that_leaves_the_spread_is_emptied_and_let_go() {
     }
     assert_eq!(at_left().await, before, "it takes no sends");
 
-    let mut seen = BTreeSet::new();
-    while seen.len() < 40 {
-        let received = node.received(&narrow, up_to(10)).await;
-        assert!(!received.is_empty(), "{} of 40", seen.len());
-        node.delete(&narrow, &handles(&received)).await;
-        seen.extend(bodies(&received));
-    }
+    take_distinct(&node, &narrow, 40).await;
     tokio::time::sleep(Duration::from_secs(5)).await;
-    let read = node.read_queue(TenantId::DEFAULT, "orders").await;
-    let read = read.expect("answered").expect("it exists");
+    let read = read_queue(&node, "orders").await;
     assert!(read.descriptor.draining.is_empty());
     assert_eq!(read.descriptor.spread, narrow.descriptor.spread);
     node.stop().await;
@@ -368,8 +348,7 @@ async fn send_for_a_second(node: &Node, queue: &QueueRecord, batches: u32) {
 }
 
 async fn width(node: &Node, queue: &QueueRecord) -> usize {
-    let read = node.read_queue(TenantId::DEFAULT, &queue.name).await;
-    let read = read.expect("answered").expect("it exists");
+    let read = read_queue(node, &queue.name).await;
     read.descriptor.spread.len()
 }
 

@@ -6,12 +6,13 @@ use std::time::Duration;
 use hikyaku_cluster::{ConditionKind, Node};
 use hikyaku_metadata::{Command, GroupKey, QueueRecord, ReplicaDamaged, ReplicaId, TenantId};
 use hikyaku_storage::SimDisk;
-use hikyaku_test_node::{NodeBuilder, Wires, address};
+use hikyaku_test_node::{NodeBuilder, Wires};
 use tokio::time::sleep;
 
 use super::health::reporters;
-use super::membership::wait_until_placed;
-use super::recovery::{lose, order, receive_all};
+use super::membership::wait_until_replicated;
+use super::recovery::order;
+use super::support::{lose, lose_all, receive_all};
 use super::three_nodes::{cluster, disks};
 use super::{message, queue, send};
 
@@ -19,7 +20,6 @@ use super::{message, queue, send};
 const SETTLED: Duration = Duration::from_secs(20);
 
 async fn restart(wires: &Wires, node: u64, disk: &SimDisk) -> Arc<Node> {
-    wires.plug(&address(node));
     NodeBuilder::member(wires, node, &Arc::new(disk.image()))
         .start()
         .await
@@ -44,9 +44,7 @@ async fn restore_second(
         send(&nodes[0], &orders, vec![message(number)]).await;
     }
     sleep(SETTLED).await;
-    for node in nodes {
-        lose(wires, node).await;
-    }
+    lose_all(wires, nodes).await;
     let nodes = [
         restart(wires, 1, &disks[0]).await,
         restart(wires, 2, &image).await,
@@ -66,10 +64,7 @@ async fn a_stale_volume_is_reported_until_it_is_rebuilt_and_no_message_is_lost()
     let third = restart(&wires, 3, &disk).await;
     sleep(SETTLED).await;
     assert_eq!(receive_all(&first, &orders, 20).await.len(), 20);
-    wait_until_placed(&first, "rebuilt", |groups| {
-        groups.iter().all(|nodes| nodes.len() == 3)
-    })
-    .await;
+    wait_until_replicated(&first).await;
     sleep(SETTLED).await;
     assert!(!second.conditions().is_raised(ConditionKind::StaleVolume));
     assert!(!third.conditions().is_raised(ConditionKind::DivergedReplica));
@@ -89,9 +84,7 @@ async fn the_messages_of_a_diverged_replica_can_be_recovered() {
         [3]
     );
 
-    for node in majority {
-        lose(&wires, node).await;
-    }
+    lose_all(&wires, majority).await;
     third.recover(&order(&[1, 2])).await.expect("recovered");
     assert_eq!(receive_all(&third, &orders, 20).await.len(), 20);
     sleep(SETTLED).await;

@@ -7,16 +7,18 @@ use hikyaku_cluster::{Node, Outgoing};
 use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::Wires;
+use hikyaku_test_support::wait::Wait;
 use tokio::time::sleep;
 
+use super::support::{delete_all, stop_all};
 use super::three_nodes::{cluster, disks};
-use super::waits::within_deadline;
 use super::{Expect, message, queue, send, start, up_to};
 
 const LIMIT: u64 = 1_000;
 
 /// Longer than sums are used.
 const LONGER_THAN_A_SUM_IS_USED: Duration = Duration::from_millis(1_100);
+const SUMS: Wait = Wait::for_secs(60).every_ms(LONGER_THAN_A_SUM_IS_USED.as_millis() as u64);
 
 fn sized(number: u8, size_bytes: u32) -> Outgoing {
     Outgoing {
@@ -33,20 +35,14 @@ async fn is_accepted(node: &Node, bytes: u64) -> bool {
 /// Waits until a message of this size is accepted. It does not fit before that, so no attempt changes the
 /// sum.
 async fn until_accepted(node: &Node, bytes: u64) {
-    within_deadline("the tenant has room", async {
-        while !is_accepted(node, bytes).await {
-            sleep(LONGER_THAN_A_SUM_IS_USED).await;
-        }
-    })
-    .await;
+    let has_room = SUMS.until("room", async || Ok(is_accepted(node, bytes).await));
+    has_room.await.expect("the tenant has room");
 }
 
 async fn receive_and_delete(node: &Node, queue: &QueueRecord) {
     let received = node.received(queue, up_to(10)).await;
-    let handles: Vec<&str> = received.iter().map(|it| &*it.receipt_handle).collect();
-    assert_eq!(handles.len(), 1);
-    let deleted = node.delete(queue, &handles).await;
-    assert!(deleted.iter().all(Result::is_ok));
+    assert_eq!(received.len(), 1);
+    delete_all(node, queue, &received).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -92,18 +88,12 @@ async fn all_nodes_know_of_what_is_stored() {
     send(&nodes[0], &queue, vec![sized(1, 1_000)]).await;
     for node in &nodes {
         sleep(LONGER_THAN_A_SUM_IS_USED).await;
-        within_deadline("the tenant is full", async {
-            while is_accepted(node, 1).await {
-                sleep(LONGER_THAN_A_SUM_IS_USED).await;
-            }
-        })
-        .await;
+        let is_full = SUMS.until("a rejection", async || Ok(!is_accepted(node, 1).await));
+        is_full.await.expect("the tenant is full");
     }
     receive_and_delete(&nodes[0], &queue).await;
     for node in &nodes {
         until_accepted(node, LIMIT).await;
     }
-    for node in nodes {
-        node.stop().await;
-    }
+    stop_all(nodes).await;
 }

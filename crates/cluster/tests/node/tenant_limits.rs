@@ -6,11 +6,12 @@ use std::time::Duration;
 use hikyaku_cluster::{Node, RequestClass};
 use hikyaku_metadata::{DEFAULT_PLAN_NAME, Limit, SetPlan, TenantId};
 use hikyaku_test_node::Wires;
+use hikyaku_test_support::wait::{Wait, retry, until};
 use tokio::time::sleep;
 
 use super::routers::router;
+use super::support::stop_all;
 use super::three_nodes::{cluster, disks};
-use super::waits::within_deadline;
 
 const TENANT: TenantId = TenantId::DEFAULT;
 
@@ -31,12 +32,8 @@ async fn flood(nodes: &[Arc<Node>], seconds: u32) -> usize {
 async fn nodes_and_a_router_share_a_rate_limit_and_know_the_load() {
     let wires = Wires::default();
     let mut nodes = cluster(&wires, &disks()).await;
-    within_deadline("the cluster is finalized", async {
-        while nodes[0].finalize(false).await.is_err() {
-            sleep(Duration::from_millis(100)).await;
-        }
-    })
-    .await;
+    let finalize = async || nodes[0].finalize(false).await.map_err(retry);
+    Wait::for_secs(60).poll(finalize).await.expect("finalized");
     nodes.push(router(&wires).await);
     for node in &nodes {
         node.count_connections_with(|_| 2);
@@ -58,9 +55,7 @@ async fn nodes_and_a_router_share_a_rate_limit_and_know_the_load() {
         );
         assert_eq!(load.connections, 8);
     }
-    for node in nodes {
-        node.stop().await;
-    }
+    stop_all(nodes).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -72,17 +67,8 @@ async fn nodes_without_clients_learn_whether_another_tenant_is_active() {
     for (active, expected) in [(TENANT, false), (other, true), (TENANT, false)] {
         let admitted = router.admit_request(active, RequestClass::Send, 10);
         admitted.expect("there is no limit");
-        within_deadline("every node knows", async {
-            while nodes
-                .iter()
-                .any(|node| node.is_contended(TENANT) != expected)
-            {
-                sleep(Duration::from_millis(100)).await;
-            }
-        })
-        .await;
+        let knows = |node: &Arc<Node>| node.is_contended(TENANT) == expected;
+        until("every node knows", || nodes.iter().all(knows)).await;
     }
-    for node in nodes.into_iter().chain([router]) {
-        node.stop().await;
-    }
+    stop_all(nodes.into_iter().chain([router])).await;
 }

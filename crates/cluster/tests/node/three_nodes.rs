@@ -4,22 +4,22 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_cluster::Node;
-use hikyaku_metadata::{Replicas, TenantId};
+use hikyaku_metadata::Replicas;
 use hikyaku_storage::SimDisk;
-use hikyaku_test_node::{NodeBuilder, Wires, address};
+use hikyaku_test_node::{NodeBuilder, Wires};
+use hikyaku_test_support::wait::until;
 
-use super::waits::until;
-use super::{Expect, bodies, message, queue, send, try_send, up_to, waiting};
+use super::support::{
+    find_queue, hosted, leader_of, lose, receive_all, spawn_long_poll, start_founders, stop_all,
+};
+use super::{Expect, bodies, message, queue, send, up_to, waiting};
 
 async fn start(wires: &Wires, node: u64, disk: &Arc<SimDisk>) -> Arc<Node> {
     NodeBuilder::founder(wires, node, disk).start().await
 }
 
 pub async fn cluster(wires: &Wires, disks: &[Arc<SimDisk>]) -> Vec<Arc<Node>> {
-    let mut nodes = Vec::new();
-    for (disk, node) in disks.iter().zip(1..) {
-        nodes.push(start(wires, node, disk).await);
-    }
+    let nodes = start_founders(wires, disks, |builder| builder).await;
     for node in &nodes {
         until("the node is ready", || node.is_ready()).await;
         // A node is ready before it has the first entries of the groups that other nodes bootstrap.
@@ -39,14 +39,8 @@ async fn any_node_sends_and_any_node_receives() {
     let nodes = cluster(&wires, &disks()).await;
     let orders = queue(&nodes[0], "orders", false).await;
     for (node, number) in nodes.iter().zip(1..) {
-        let found = node
-            .find_queue(TenantId::DEFAULT, "orders")
-            .await
-            .expect("answered");
-        assert_eq!(
-            found.expect("known everywhere").descriptor,
-            orders.descriptor
-        );
+        let found = find_queue(node, "orders").await;
+        assert_eq!(found.descriptor, orders.descriptor);
         send(node, &orders, vec![message(number)]).await;
     }
     for node in &nodes {
@@ -55,9 +49,7 @@ async fn any_node_sends_and_any_node_receives() {
         let deleted = node.delete(&orders, &[&received[0].receipt_handle]).await;
         assert_eq!(deleted, [Ok(())]);
     }
-    for node in nodes {
-        node.stop().await;
-    }
+    stop_all(nodes).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -67,10 +59,7 @@ async fn a_long_poll_at_another_node_is_granted_by_the_leader() {
     let orders = queue(&nodes[0], "orders", false).await;
     let polls: Vec<_> = nodes
         .iter()
-        .map(|node| {
-            let (node, orders) = (Arc::clone(node), Arc::clone(&orders));
-            tokio::spawn(async move { node.receive(&orders, waiting(20)).await })
-        })
+        .map(|node| spawn_long_poll(node, &orders))
         .collect();
     tokio::time::sleep(Duration::from_secs(2)).await;
     for number in 1..=3 {
@@ -83,9 +72,7 @@ async fn a_long_poll_at_another_node_is_granted_by_the_leader() {
     }
     seen.sort_unstable();
     assert_eq!(seen, [1, 2, 3]);
-    for node in nodes {
-        node.stop().await;
-    }
+    stop_all(nodes).await;
 }
 
 /// The other two nodes have all that node 3 had confirmed, and it gets that again. So one of them may fail
@@ -99,14 +86,10 @@ async fn a_node_on_an_old_image_gets_new_replicas_and_counts_again() {
     send(&nodes[0], &orders, vec![message(0)]).await;
     let image = Arc::new(disks[2].image());
     for number in 1..=20 {
-        let sent = try_send(&nodes[0], &orders, vec![message(number)]).await;
-        sent.expect("sent");
+        send(&nodes[0], &orders, vec![message(number)]).await;
     }
     tokio::time::sleep(Duration::from_secs(2)).await;
-    let gone = nodes.pop().expect("three");
-    wires.unplug(&address(3));
-    gone.stop().await;
-    wires.plug(&address(3));
+    lose(&wires, nodes.remove(2)).await;
     let back = NodeBuilder::member(&wires, 3, &image).start().await;
     let first = &nodes[0];
     until("it has other replicas, and they vote", || {
@@ -116,15 +99,8 @@ async fn a_node_on_an_old_image_gets_new_replicas_and_counts_again() {
         groups.values().all(votes) && groups.values().any(is_new)
     })
     .await;
-    let other = nodes.remove(0);
-    wires.unplug(&address(1));
-    other.stop().await;
-    let mut seen = Vec::new();
-    while seen.len() < 21 {
-        let received = back.received(&orders, waiting(10)).await;
-        assert!(!received.is_empty(), "only {seen:?} are there");
-        seen.extend(bodies(&received));
-    }
+    lose(&wires, nodes.remove(0)).await;
+    receive_all(&back, &orders, 21).await;
     nodes[0].stop().await;
     back.stop().await;
 }
@@ -143,12 +119,10 @@ async fn a_leader_without_a_majority_is_not_ready() {
     };
     let mut gone = Vec::new();
     for other in others {
-        wires.unplug(&address(other.id()));
-        other.stop().await;
+        lose(&wires, &other).await;
         gone.push(other.id());
     }
     until("it notices", || !leader.is_ready() && !leads(leader)).await;
-    wires.plug(&address(gone[0]));
     let place = usize::try_from(gone[0]).unwrap() - 1;
     let back = start(&wires, gone[0], &disks[place]).await;
     until("two are a majority", || {
@@ -168,14 +142,8 @@ async fn the_others_go_on_when_a_leader_goes() {
     send(&nodes[0], &orders, vec![message(1), message(2)]).await;
     let in_flight = nodes[0].received(&orders, up_to(1)).await;
     let home = orders.descriptor.spread[0];
-    let leadership = nodes[0]
-        .router()
-        .partition(home)
-        .expect("hosted")
-        .leadership();
-    let leader = leadership.leader_node.expect("known");
-    wires.unplug(&address(leader));
-    nodes[usize::try_from(leader).unwrap() - 1].stop().await;
+    let leader = leader_of(&nodes[0], home);
+    lose(&wires, &nodes[leader as usize - 1]).await;
 
     let survivor = nodes
         .iter()
@@ -193,15 +161,10 @@ async fn the_others_go_on_when_a_leader_goes() {
         .await;
     assert_eq!(deleted, [Ok(())]);
 
-    wires.plug(&address(leader));
     let back = start(&wires, leader, &disks[usize::try_from(leader).unwrap() - 1]).await;
-    let caught_up = survivor
-        .router()
-        .partition(home)
-        .expect("hosted")
-        .applied_index();
+    let caught_up = hosted(survivor, home).applied_index();
     until("the restarted node has caught up", || {
-        let partition = back.router().partition(home).expect("hosted");
+        let partition = hosted(&back, home);
         partition.applied_index() >= caught_up
     })
     .await;

@@ -9,10 +9,12 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{Clock, ConditionKind, Node, Outgoing, SystemClock, TimeNote, TimeNotes};
 use hikyaku_metadata::{Attributes, Feature};
-use hikyaku_queue::{Command, Operation, Reply, RequestId};
+use hikyaku_queue::{Command, Reply};
 use hikyaku_storage::{CrashKind, SimDisk};
 use hikyaku_test_node::NodeBuilder;
+use hikyaku_test_support::wait::Wait;
 
+use super::support::{command, hosted, receive_operation};
 use super::{
     Expect, bodies, message, ordered, queue, queue_with, send, start_ready, start_with_queue,
     try_send, up_to,
@@ -150,11 +152,11 @@ async fn a_wrong_wall_clock_at_the_first_start_is_forgotten_when_the_correction_
     assert!(node.accept_time().await.is_empty());
     send(&node, &orders, vec![message(2)]).await;
     // The metadata use the wall clock for dates only when all members are known to understand it.
-    let mut seconds = 0..600;
-    while !node.catalogue().formats().supports(Feature::WallClockTime) {
-        assert!(seconds.next().is_some(), "the format level does not rise");
-        tokio::time::sleep(Duration::from_secs(1)).await;
-    }
+    let is_known = async || Ok(node.catalogue().formats().supports(Feature::WallClockTime));
+    let risen = Wait::for_secs(600)
+        .every_ms(1_000)
+        .until("the level", is_known);
+    risen.await.expect("the format level rises");
     let late = queue(&node, "late", false).await;
     let now_ms = machine.clocks.wall_ms();
     assert!(late.created_at_ms.abs_diff(now_ms) < MINUTE_MS);
@@ -245,22 +247,15 @@ async fn a_receive_that_arrives_after_its_deadline_is_late_even_if_the_queue_is_
     let (node, orders) = start_with_queue().await;
     let partition = orders.descriptor.visited().next().expect("it has one");
     assert!(node.received(&orders, up_to(1)).await.is_empty());
-    let handle = node.router().partition(partition).expect("hosted");
+    let handle = hosted(&node, partition);
     let now_ms = handle.now_ms().expect("it leads");
     for (not_after, expected) in [
         (now_ms - 1, Reply::Late),
         (u64::MAX, Reply::Received(Vec::new())),
     ] {
         let command = Command {
-            request_id: RequestId(not_after.into()),
             not_after,
-            queue: orders.descriptor.id,
-            descriptor_version: orders.descriptor.version,
-            operation: Operation::Receive {
-                max: 1,
-                visibility_timeout_ms: None,
-                attempt_id: None,
-            },
+            ..command(&orders, not_after.into(), receive_operation(1))
         };
         let response = handle.submit(command, Vec::new(), None, None, false).await;
         assert_eq!(response.expect("served").reply, expected);

@@ -170,7 +170,7 @@ impl Peer for Fake {
 }
 
 /// Every connection ends at the one server.
-struct Pipe(mpsc::UnboundedSender<BoxedStream>);
+pub struct Pipe(pub mpsc::UnboundedSender<BoxedStream>);
 
 impl Net for Pipe {
     fn connect(&self, _address: String) -> BoxFuture<'static, io::Result<BoxedStream>> {

@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hikyaku_storage::GroupId;
+use hikyaku_test_node::LinkState;
 use tokio::time::sleep;
 
-use crate::old_copies::{all_have, cut};
-use crate::support::{Member, Setup, add, disks, leader_of};
-use crate::wires::LinkState;
+use crate::support::{Member, Setup, add, all_have, cut, disks, leader_of};
 
 fn has_only_voted(member: &Member) -> bool {
     let state = member.log.group(GroupId(1)).state();
@@ -21,17 +20,13 @@ async fn a_group_is_bootstrapped_whenever_its_first_node_is_lost() {
     let mut only_voted = 0;
     for lost_after_ms in (0..120).step_by(10) {
         let (setup, disks) = (Setup::default(), disks());
-        let mut members = Vec::new();
-        for (disk, id) in disks.iter().zip(1..) {
-            members.push(setup.start(id, disk).await);
-        }
+        let mut members = setup.start_all(&disks).await;
         sleep(Duration::from_secs(2)).await;
-        let link_first = |state| [2, 3].map(|other| setup.wires.between(1, other, state));
-        link_first(LinkState::Slow(Duration::from_millis(10)));
+        setup.set_links(1, LinkState::Slow(Duration::from_millis(10)));
         let first = members.remove(0);
         first.groups[0].found(voters.clone()).await.expect("done");
         sleep(Duration::from_millis(lost_after_ms)).await;
-        link_first(LinkState::Drops);
+        setup.set_links(1, LinkState::Drops);
         cut(&setup, 1, first, &disks[0]);
         sleep(Duration::from_secs(5)).await;
         only_voted += usize::from(members.iter().all(has_only_voted));

@@ -9,12 +9,12 @@ use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_client::PeerClient;
 use hikyaku_raft::{Group, Net};
 use hikyaku_storage::{GroupId, LogConfig, SimDisk};
+use hikyaku_test_node::{LinkState, Wires, address};
 use hyper_util::rt::TokioIo;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::transport::Endpoint;
 
 use crate::support::{Member, Setup, Sum, add, add_with, leader_of, until};
-use crate::wires::{LinkState, Wires, address};
 
 const SLOW_FLUSH: Duration = Duration::from_secs(2);
 
@@ -43,10 +43,7 @@ impl Cluster {
         let disks: Vec<_> = (1..=nodes)
             .map(|seed| Arc::new(SimDisk::new(seed)))
             .collect();
-        let mut members = Vec::new();
-        for (disk, node) in disks.iter().zip(1..) {
-            members.push(setup.start(node, disk).await);
-        }
+        let members = setup.start_all(&disks).await;
         sleep(Duration::from_secs(2)).await;
         for group in &members[0].groups {
             let voters = (1..=nodes).map(|node| (node, node)).collect();
@@ -136,9 +133,7 @@ async fn failovers_are_quick_again_soon_after_slow_links_have_recovered() {
         (LinkState::Slow(Duration::from_millis(400)), 8),
         (LinkState::Up, 5),
     ] {
-        for follower in [2, 3] {
-            cluster.setup.wires.between(1, follower, state);
-        }
+        cluster.setup.set_links(1, state);
         sleep(Duration::from_secs(seconds)).await;
     }
     let leads = |group: &Group<Sum>| group.leadership().serving;
@@ -380,7 +375,7 @@ async fn a_commit_index_from_a_later_term_than_the_vote_is_rejected() {
 }
 
 async fn append_to_node_2(setup: &Setup, append: wire::Append) -> Answer {
-    let plug = setup.wires.plug(1);
+    let plug = setup.wires.used_by(1);
     let connector = tower::service_fn(move |_| {
         let connecting = plug.connect(address(2));
         async { connecting.await.map(TokioIo::new) }

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_proto::node as wire;
+use hikyaku_test_node::LinkState;
 
 use crate::support::{Setup, disks, until};
-use crate::wires::LinkState;
 
 /// Longer than anything here takes.
 const LIMIT: Duration = Duration::from_secs(60);

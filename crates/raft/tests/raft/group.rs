@@ -1,35 +1,16 @@
 //! One group on one node, over a simulated disk and a paused clock.
 
 use std::collections::BTreeMap;
-use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use futures_util::stream::BoxStream;
-use hikyaku_raft::{
-    BoxedStream, Group, GroupSpec, Identity, Net, Peers, ProposeError, RaftConfig, RaftNode,
-};
+use hikyaku_raft::{Group, GroupSpec, Identity, Peers, ProposeError, RaftConfig, RaftNode};
 use hikyaku_storage::{CrashKind, GroupId, Log, LogConfig, SimDisk, Work};
+use hikyaku_test_node::Wires;
 
 use crate::support::{Hands, NoClock, Sum, add, add_with};
-
-struct NoNet;
-
-impl Net for NoNet {
-    fn connect(&self, address: String) -> BoxFuture<'static, io::Result<BoxedStream>> {
-        Box::pin(async move { Err(io::Error::other(format!("no way to {address}"))) })
-    }
-
-    fn listen(
-        &self,
-        _address: String,
-    ) -> BoxFuture<'static, io::Result<BoxStream<'static, io::Result<BoxedStream>>>> {
-        Box::pin(async { Err(io::Error::other("nobody listens here")) })
-    }
-}
 
 struct OneNode {
     node: RaftNode,
@@ -40,7 +21,7 @@ struct OneNode {
 
 async fn open(disk: &Arc<SimDisk>, config: RaftConfig, storage: LogConfig) -> OneNode {
     let log = Log::open(Arc::clone(disk) as _, storage, Work::Task).expect("opens");
-    let peers = Peers::new(Arc::new(NoNet), Identity::new(1), []);
+    let peers = Peers::new(Arc::new(Wires::default()), Identity::new(1), []);
     let node = RaftNode::new(
         config,
         log.clone(),
@@ -76,14 +57,13 @@ async fn open(disk: &Arc<SimDisk>, config: RaftConfig, storage: LogConfig) -> On
     }
 }
 
+async fn open_default(disk: &Arc<SimDisk>) -> OneNode {
+    open(disk, RaftConfig::default(), LogConfig::small()).await
+}
+
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn entries_are_answered_by_the_machine_in_order() {
-    let one = open(
-        &Arc::new(SimDisk::new(1)),
-        RaftConfig::default(),
-        LogConfig::small(),
-    )
-    .await;
+    let one = open_default(&Arc::new(SimDisk::new(1))).await;
     let first = one
         .group
         .submit(1_u64.to_be_bytes().to_vec().into(), Vec::new())
@@ -102,13 +82,13 @@ async fn entries_are_answered_by_the_machine_in_order() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_power_cut_loses_no_answered_entry() {
     let disk = Arc::new(SimDisk::new(2));
-    let one = open(&disk, RaftConfig::default(), LogConfig::small()).await;
+    let one = open_default(&disk).await;
     for number in 1..=10 {
         add(&one.group, number).await.expect("applied");
     }
     let disk = Arc::new(disk.crash(CrashKind::PowerCut));
     drop(one);
-    let one = open(&disk, RaftConfig::default(), LogConfig::small()).await;
+    let one = open_default(&disk).await;
     assert_eq!(add(&one.group, 0).await.expect("applied"), 55);
     one.node.stop().await;
 }
@@ -149,12 +129,7 @@ async fn a_body_that_is_refused_is_not_read_from_the_disk() {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_group_whose_core_died_is_opened_again() {
-    let one = open(
-        &Arc::new(SimDisk::new(3)),
-        RaftConfig::default(),
-        LogConfig::small(),
-    )
-    .await;
+    let one = open_default(&Arc::new(SimDisk::new(3))).await;
     add(&one.group, 1).await.expect("applied");
     one.fuse.store(true, Ordering::SeqCst);
     let lost = add(&one.group, 2).await;

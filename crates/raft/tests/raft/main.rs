@@ -18,4 +18,3 @@ mod stale_volumes;
 mod support;
 mod tls;
 mod two_voters;
-mod wires;

@@ -9,12 +9,12 @@ use futures_util::future::join_all;
 use hikyaku_proto::node as wire;
 use hikyaku_raft::{Group, Machine, MembersError, ProposeError};
 use hikyaku_storage::{GroupId, SimDisk};
+use hikyaku_test_node::LinkState;
 use prost::Message;
 use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::support::{Member, Setup, Sum, add, leader_of, until};
-use crate::wires::LinkState;
 
 /// Five nodes, of which the first three are voters of one group.
 struct Five {
@@ -56,13 +56,6 @@ impl Five {
         self.group(node).leadership().term
     }
 
-    /// All links of a node.
-    fn state(&self, node: u64, state: LinkState) {
-        for other in (1..=5).filter(|other| *other != node) {
-            self.setup.wires.between(node, other, state);
-        }
-    }
-
     /// Waits until these nodes have applied the same, and gives the sum.
     async fn same(&self, nodes: &[u64]) -> u64 {
         let state = |node: &u64| self.group(*node).with_machine(Machine::encode);
@@ -81,6 +74,11 @@ fn on_nodes(nodes: &[u64]) -> BTreeMap<u64, u64> {
 
 fn soon() -> Instant {
     Instant::now() + Duration::from_secs(30)
+}
+
+async fn change_voters(group: &Group<Sum>, nodes: &[u64]) {
+    let changed = group.set_voters(on_nodes(nodes), soon()).await;
+    changed.unwrap_or_else(|error| panic!("voters on {nodes:?}: {error:?}"));
 }
 
 fn voters(group: &Group<Sum>) -> Vec<u64> {
@@ -145,17 +143,11 @@ async fn voters_are_added_and_removed_under_load_and_nothing_is_lost() {
     let (node, group) = five.leader().await;
     tokio::time::sleep(Duration::from_millis(300)).await;
     let all = [1, 2, 3, 4, 5];
-    group
-        .set_voters(on_nodes(&all), soon())
-        .await
-        .expect("five");
+    change_voters(&group, &all).await;
     assert_eq!(voters(&group), all);
     tokio::time::sleep(Duration::from_millis(300)).await;
     let three = [node.min(4), node.max(4), 5];
-    group
-        .set_voters(on_nodes(&three), soon())
-        .await
-        .expect("three");
+    change_voters(&group, &three).await;
     tokio::time::sleep(Duration::from_millis(300)).await;
     let (added, unknown) = load.end().await;
     assert!(added > 500, "{added} entries are no load");
@@ -176,10 +168,7 @@ async fn voters_are_added_and_removed_under_load_and_nothing_is_lost() {
     );
     // Asked again, there is nothing to do.
     let index = group.watch_applied().borrow().index;
-    group
-        .set_voters(on_nodes(&three), soon())
-        .await
-        .expect("as it is");
+    change_voters(&group, &three).await;
     assert_eq!(group.watch_applied().borrow().index, index);
 }
 
@@ -204,10 +193,7 @@ async fn voters_always_follow_voters_with_whom_they_share_a_set() {
     let others: Vec<u64> = (1..=5).filter(|it| *it != node).collect();
     for goal in [&others[..2], &others[2..], &others[..1], &others[..]] {
         let goal = [&[node], goal].concat();
-        group
-            .set_voters(on_nodes(&goal), soon())
-            .await
-            .expect("changed");
+        change_voters(&group, &goal).await;
     }
     let written = written_voters(&five.members[node as usize - 1]);
     assert!(written.len() > 8, "{written:?}");
@@ -224,10 +210,7 @@ async fn a_removed_leader_answers_what_it_owes_and_hands_over() {
     let (old, group) = five.leader().await;
     let term = five.term(old);
     let rest: Vec<u64> = (1..=4).filter(|node| *node != old).collect();
-    group
-        .set_voters(on_nodes(&rest), soon())
-        .await
-        .expect("without the leader");
+    change_voters(&group, &rest).await;
     until("another leads", || {
         rest.iter()
             .any(|node| five.group(*node).leadership().serving)
@@ -251,10 +234,7 @@ async fn a_removed_leader_answers_what_it_owes_and_hands_over() {
         matches!(missing, Err(MembersError::NotLeader { .. })),
         "{missing:?}"
     );
-    leader
-        .set_voters(on_nodes(&rest), soon())
-        .await
-        .expect("as it is");
+    change_voters(&leader, &rest).await;
     let missed = add(&group, 1).await;
     assert!(
         matches!(missed, Err(ProposeError::NotLeader { .. })),
@@ -271,7 +251,8 @@ async fn the_next_leader_finishes_a_change_that_was_left_between_two_sets() {
     }
     let others: Vec<u64> = (1..=3).filter(|node| *node != old).collect();
     let goal = on_nodes(&[others[0], 4, 5]);
-    five.state(old, LinkState::Slow(Duration::from_millis(50)));
+    five.setup
+        .set_links(old, LinkState::Slow(Duration::from_millis(50)));
     let asked = {
         let (group, goal) = (group.clone(), goal.clone());
         tokio::spawn(async move { group.set_voters(goal, soon()).await })
@@ -279,7 +260,7 @@ async fn the_next_leader_finishes_a_change_that_was_left_between_two_sets() {
     until("the voters change", || voters(&group).len() == 5).await;
     // On its way to all, and the answers on their way back.
     tokio::time::sleep(Duration::from_millis(70)).await;
-    five.state(old, LinkState::Drops);
+    five.setup.set_links(old, LinkState::Drops);
     asked.abort();
     drop(group);
     let next = others[0];
@@ -306,7 +287,7 @@ async fn the_next_leader_finishes_a_change_that_was_left_between_two_sets() {
     five.setup.wires.unplug(old);
     gone.node.stop().await;
     drop(gone);
-    five.state(old, LinkState::Up);
+    five.setup.set_links(old, LinkState::Up);
     let back = five.setup.start(old, &five.disks[old as usize - 1]).await;
     five.members.insert(old as usize - 1, back);
     let (leads, leader) = five.leader().await;
@@ -324,7 +305,7 @@ async fn a_change_is_abandoned_by_asking_for_the_voters_before() {
     for _ in 0..100 {
         add(&group, 1).await.expect("applied");
     }
-    five.state(4, LinkState::Drops);
+    five.setup.set_links(4, LinkState::Drops);
     let deadline = Instant::now() + Duration::from_secs(5);
     let lags = group.set_voters(on_nodes(&[1, 2, 3, 4]), deadline).await;
     assert!(
@@ -341,17 +322,11 @@ async fn a_change_is_abandoned_by_asking_for_the_voters_before() {
     let members = group.members();
     assert_eq!(voters(&group), [1, 2, 3]);
     assert!(!members.learners[&4].is_caught_up());
-    group
-        .set_voters(on_nodes(&[1, 2, 3]), soon())
-        .await
-        .expect("as before");
+    change_voters(&group, &[1, 2, 3]).await;
     assert!(group.members().learners.is_empty());
     // It may come yet.
-    five.state(4, LinkState::Up);
-    group
-        .set_voters(on_nodes(&[1, 2, 3, 4]), soon())
-        .await
-        .expect("four");
+    five.setup.set_links(4, LinkState::Up);
+    change_voters(&group, &[1, 2, 3, 4]).await;
     assert_eq!(five.same(&[node, 4]).await, 100);
 }
 
@@ -360,7 +335,7 @@ async fn a_change_is_abandoned_by_asking_for_the_voters_before() {
 async fn a_newcomer_that_is_not_there_does_not_become_a_voter_of_a_small_group() {
     let five = Five::new().await;
     let (_, group) = five.leader().await;
-    five.state(4, LinkState::Drops);
+    five.setup.set_links(4, LinkState::Drops);
     let deadline = Instant::now() + Duration::from_secs(5);
     let lags = group.set_voters(on_nodes(&[1, 2, 4]), deadline).await;
     assert!(
@@ -415,14 +390,11 @@ async fn a_removed_follower_that_was_not_told_disturbs_nobody() {
     let five = Five::new().await;
     let (leads, group) = five.leader().await;
     let removed = (1..=3).find(|node| *node != leads).expect("two follow");
-    five.state(removed, LinkState::Drops);
+    five.setup.set_links(removed, LinkState::Drops);
     let rest: Vec<u64> = (1..=4).filter(|node| *node != removed).collect();
-    group
-        .set_voters(on_nodes(&rest), soon())
-        .await
-        .expect("without it");
+    change_voters(&group, &rest).await;
     let term = five.term(leads);
-    five.state(removed, LinkState::Up);
+    five.setup.set_links(removed, LinkState::Up);
     for _ in 0..30 {
         add(&group, 1).await.expect("applied");
         tokio::time::sleep(Duration::from_secs(1)).await;
@@ -449,7 +421,7 @@ async fn leadership_goes_to_the_best_successor() {
             .best_successor(false, |_| ())
             .is_some_and(|successor| followers.contains(&successor))
     );
-    five.state(followers[0], LinkState::Drops);
+    five.setup.set_links(followers[0], LinkState::Drops);
     tokio::time::sleep(Duration::from_secs(2)).await;
     assert_eq!(
         group.best_successor(false, |_| ()),

@@ -3,27 +3,16 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_storage::{CrashKind, SimDisk};
+use hikyaku_storage::SimDisk;
+use hikyaku_test_node::LinkState;
 
-use crate::support::{Member, Setup, add, disks, leader_of, open, until};
-use crate::wires::LinkState;
+use crate::support::{Member, Setup, add, all_have, cut, disks, leader_of, open, total, until};
 
 /// As long as it takes until the others know, and have it on their disks.
 pub const REMEMBERED: Duration = Duration::from_secs(8);
 
 /// Longer than any election.
 pub const LONG: Duration = Duration::from_secs(20);
-
-pub fn total(member: &Member) -> u64 {
-    member.groups[0].with_machine(|sum| sum.total)
-}
-
-pub async fn all_have(members: &[Member], sum: u64) {
-    until("all have applied it", || {
-        members.iter().all(|member| total(member) == sum)
-    })
-    .await;
-}
 
 /// Three members, of which node 1 leads.
 async fn led_by_the_first(setup: &Setup, disks: &[Arc<SimDisk>]) -> Vec<Member> {
@@ -55,14 +44,6 @@ async fn half_an_image(members: &[Member], disk: &SimDisk) -> Arc<SimDisk> {
     add_some(&members[0], 10).await;
     all_have(members, 20).await;
     image
-}
-
-/// Ends a member as a power cut does.
-pub fn cut(setup: &Setup, id: u64, member: Member, disk: &Arc<SimDisk>) -> Arc<SimDisk> {
-    setup.wires.unplug(id);
-    let disk = Arc::new(disk.crash(CrashKind::PowerCut));
-    drop(member);
-    disk
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

@@ -4,22 +4,12 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use bytes::Bytes;
-use hikyaku_raft::{DropGroupError, Machine, OpenGroupError, ProposeError, RaftConfig};
+use hikyaku_raft::{DropGroupError, Machine, OpenGroupError, ProposeError};
 use hikyaku_storage::{CrashKind, GroupId, SimDisk};
 use tokio::time::Instant;
 
-use crate::support::{Member, Setup, add, add_with, disks, leader_of, open, until};
-
-fn setup() -> Setup {
-    Setup {
-        config: RaftConfig {
-            checkpoint_every_entries: 100,
-            ..RaftConfig::default()
-        },
-        ..Setup::default()
-    }
-}
+use crate::snapshots::{assert_same_bodies, fill_until_purged};
+use crate::support::{Member, Setup, add, disks, leader_of, open, total, until};
 
 /// Three founded members, with the places of the leader and of a follower.
 async fn three(setup: &Setup, disks: &[Arc<SimDisk>]) -> (Vec<Member>, usize, usize) {
@@ -30,10 +20,6 @@ async fn three(setup: &Setup, disks: &[Arc<SimDisk>]) -> (Vec<Member>, usize, us
 
 fn soon() -> Instant {
     Instant::now() + Duration::from_secs(60)
-}
-
-fn total(member: &Member) -> u64 {
-    member.groups[0].with_machine(|sum| sum.total)
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -87,26 +73,10 @@ async fn a_leader_that_is_closed_leaves_no_caller_waiting() {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_dropped_replica_s_node_comes_back_as_another_replica_with_a_snapshot() {
-    let setup = setup();
+    let setup = Setup::checkpointing_every(100);
     let (mut members, leader, other) = three(&setup, &disks()).await;
     let group = members[leader].groups[0].clone();
-    let purged = |members: &[Member]| {
-        let log = members[leader].log.group(GroupId(1));
-        log.state().last_purged.is_some_and(|id| id.index > 10)
-    };
-    let (mut number, mut sum) = (0, 0);
-    while !purged(&members) || number < 400 {
-        assert!(number < 100_000, "the log is not purged");
-        for _ in 0..50 {
-            number += 1;
-            let body = Bytes::from(vec![number as u8; 4_096]);
-            sum = add_with(&group, 1 + number % 2, body)
-                .await
-                .expect("applied");
-        }
-        tokio::time::sleep(Duration::from_millis(600)).await;
-        assert!(number < 100_000, "nothing is ever purged");
-    }
+    let sum = fill_until_purged(&members[leader], 400).await;
     let (old, new) = (other as u64 + 1, 13);
     let node = old;
     let all: BTreeMap<u64, u64> = (1..=3).map(|id| (id, id)).collect();
@@ -137,14 +107,7 @@ async fn a_dropped_replica_s_node_comes_back_as_another_replica_with_a_snapshot(
     until("it has caught up", || total(&members[other]) == sum).await;
     let log = members[other].log.group(GroupId(1));
     assert!(log.state().last_purged.is_some(), "it was a snapshot");
-    let live = group.with_machine(|sum| sum.live().clone());
-    let names: Vec<(u64, u32)> = live.iter().map(|index| (*index, 0)).collect();
-    let here = members[other].groups[0].read_bodies(&names).await;
-    let there = group.read_bodies(&names).await;
-    assert!(names.len() > 100, "many bodies are needed");
-    for (here, there) in here.into_iter().zip(there) {
-        assert_eq!(here.expect("here"), there.expect("there"));
-    }
+    assert_same_bodies(&group, &members[other].groups[0], 100).await;
 }
 
 /// The leader does not know yet that its follower is gone.
@@ -177,7 +140,7 @@ async fn messages_to_a_dropped_replica_do_not_reach_the_next_one() {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_volume_opens_only_as_the_replica_that_it_is_of() {
-    let setup = setup();
+    let setup = Setup::checkpointing_every(100);
     let disks = disks();
     let (mut members, leader, other) = three(&setup, &disks).await;
     let group = members[leader].groups[0].clone();

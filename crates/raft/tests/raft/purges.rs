@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_raft::{Group, RaftConfig};
+use hikyaku_raft::Group;
 use hikyaku_storage::LogConfig;
 
 use crate::support::{Member, Setup, Sum, add_with, disks, leader_of, until};
@@ -25,13 +25,7 @@ fn unpurged(member: &Member) -> u64 {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_idle_group_lets_go_of_log_beyond_the_budget() {
-    let setup = Setup {
-        config: RaftConfig {
-            checkpoint_every_entries: 20,
-            ..RaftConfig::default()
-        },
-        ..Setup::default()
-    };
+    let setup = Setup::checkpointing_every(20);
     let budget = setup.storage.purge_budget_bytes;
     let members = setup.found(&disks()).await;
     let leader = leader_of(&members, 0).await;

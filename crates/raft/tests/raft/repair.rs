@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_storage::{CrashKind, GroupId, LogConfig, SimDisk};
+use hikyaku_test_node::{LinkState, address};
 use tokio::time::Instant;
 
 use crate::support::{Member, Setup, add_with, disks, leader_of, open, until};
-use crate::wires::{LinkState, address};
 
 const MESSAGES: u64 = 60;
 
@@ -48,12 +48,12 @@ async fn filled(setup: &Setup, disks: &[Arc<SimDisk>]) -> (Vec<Member>, Vec<u64>
     (members, indexes)
 }
 
-/// Flips a bit of what lies `after` bytes behind the first place of these bytes on a disk.
-fn flip(disk: &SimDisk, bytes: &[u8], after: usize) {
+/// Flips a bit at this offset from the first place of these bytes on a disk.
+fn flip(disk: &SimDisk, bytes: &[u8], offset: i64) {
     let found = disk.files().into_iter().find_map(|path| {
         let content = disk.content(&path)?;
         let at = content.windows(bytes.len()).position(|it| it == bytes)?;
-        Some((path, at + after))
+        Some((path, at as i64 + offset))
     });
     let (path, at) = found.expect("it is on the disk");
     disk.flip_bit(&path, at as u64, 2);
@@ -212,9 +212,8 @@ async fn a_replica_with_a_damaged_entry_stops_wherever_it_is_and_the_others_go_o
         } else {
             (leader + 1) % 3
         };
-        // The record's header, before the table of its one body and the head.
-        let (path, at) = header_of(&disks[victim], &body(10));
-        disks[victim].flip_bit(&path, at, 2);
+        // The record's header, before the table of its one body and the head: eight bytes of number and one of kind.
+        flip(&disks[victim], &body(10), -(9 + 8 + 20));
         members[victim].log.scrub();
         let node = &members[victim].node;
         assert!(node.damaged().contains_key(&1));
@@ -265,18 +264,6 @@ async fn each_checkpoint_that_rots_is_replaced_in_a_quiet_group() {
         assert!(!log.damages().checkpoints.is_empty());
         until("it is replaced", || log.damages().checkpoints.is_empty()).await;
     }
-}
-
-/// The file and the place of a byte in the header of the record with this body.
-fn header_of(disk: &SimDisk, body: &[u8]) -> (String, u64) {
-    let found = disk.files().into_iter().find_map(|path| {
-        let content = disk.content(&path)?;
-        let at = content.windows(body.len()).position(|it| it == body)?;
-        // Eight bytes of number and one of kind are its head.
-        Some((path, at - 9 - 8 - 20))
-    });
-    let (path, at) = found.expect("it is on the disk");
-    (path, at as u64)
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

@@ -8,15 +8,22 @@ use bytes::Bytes;
 use futures_util::future::join_all;
 use hikyaku_raft::RaftConfig;
 use hikyaku_storage::{CrashKind, LogConfig};
+use hikyaku_test_node::{LinkState, address};
 
-use crate::support::{Member, Setup, add, add_with, disks, leader_of, until};
-use crate::wires::{LinkState, address};
+use crate::support::{Member, Setup, add, add_with, all_have, disks, leader_of, total, until};
 
-/// Waits until all members' first groups have applied the same, and gives their sums.
-async fn sums(members: &[Member], expected: u64) {
-    let applied = |member: &Member| member.groups[0].with_machine(|sum| sum.total);
-    let same = || members.iter().all(|member| applied(member) == expected);
-    until("all applied all", same).await;
+/// Three members with 32 groups that have leaders and nothing to do.
+async fn idle_groups() -> Vec<Member> {
+    let setup = Setup {
+        groups: 32,
+        ..Setup::default()
+    };
+    let members = setup.found(&disks()).await;
+    for group in 0..32 {
+        leader_of(&members, group).await;
+    }
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    members
 }
 
 /// Node ids are places plus one.
@@ -39,7 +46,7 @@ async fn what_is_proposed_together_is_applied_everywhere_in_order() {
         sum += number;
         assert_eq!(submitted.await.expect("applied").reply, sum);
     }
-    sums(&members, sum).await;
+    all_have(&members, sum).await;
 }
 
 /// One message at a time would need a round trip of the slow link for each.
@@ -49,11 +56,7 @@ async fn replication_does_not_wait_for_answers() {
     let members = setup.found(&disks()).await;
     let leader = leader_of(&members, 0).await;
     let delay = Duration::from_millis(50);
-    for other in (0..3).filter(|other| *other != leader) {
-        setup
-            .wires
-            .between(id(leader), id(other), LinkState::Slow(delay));
-    }
+    setup.set_links(id(leader), LinkState::Slow(delay));
     let group = &members[leader].groups[0];
     add(group, 0).await.expect("applied");
     let before = tokio::time::Instant::now();
@@ -73,15 +76,7 @@ async fn replication_does_not_wait_for_answers() {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn heartbeats_of_all_groups_travel_together() {
-    let setup = Setup {
-        groups: 32,
-        ..Setup::default()
-    };
-    let members = setup.found(&disks()).await;
-    for group in 0..32 {
-        leader_of(&members, group).await;
-    }
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    let members = idle_groups().await;
     let sent = || {
         let stats = members.iter().map(|member| member.node.transport_stats());
         stats.fold((0, 0, 0), |(messages, requests, entries), stats| {
@@ -106,15 +101,7 @@ async fn heartbeats_of_all_groups_travel_together() {
 /// Each time that the only thread of the test goes to sleep, something woke it before.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn idle_groups_wake_a_node_for_their_heartbeats_alone() {
-    let setup = Setup {
-        groups: 32,
-        ..Setup::default()
-    };
-    let members = setup.found(&disks()).await;
-    for group in 0..32 {
-        leader_of(&members, group).await;
-    }
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    let _members = idle_groups().await;
     let metrics = tokio::runtime::Handle::current().metrics();
     let before = metrics.worker_park_count(0);
     tokio::time::sleep(Duration::from_secs(10)).await;
@@ -173,7 +160,7 @@ async fn a_follower_whose_disk_was_full_when_it_ended_catches_up_on_a_larger_one
     larger.set_capacity(None);
     members.push(setup.start(id(full), &larger).await);
     // Long before it would get a snapshot, as replicas on full disks do.
-    let caught_up = tokio::time::timeout(Duration::from_secs(10), sums(&members, 100)).await;
+    let caught_up = tokio::time::timeout(Duration::from_secs(10), all_have(&members, 100)).await;
     assert!(caught_up.is_ok(), "it gets no entries");
 }
 
@@ -183,7 +170,7 @@ async fn a_node_with_a_full_disk_stops_without_its_last_checkpoints() {
     let members = setup.found(&disks).await;
     let leader = leader_of(&members, 0).await;
     add(&members[leader].groups[0], 1).await.expect("applied");
-    sums(&members, 1).await;
+    all_have(&members, 1).await;
     let full = (leader + 1) % 3;
     disks[full].set_capacity(Some(disks[full].used_bytes()));
     // Kubernetes kills a pod after 30 s.
@@ -202,7 +189,7 @@ async fn a_follower_behind_a_silent_link_catches_up_when_it_carries_again() {
     let cut_off = (leader + 1) % 3;
     let group = &members[leader].groups[0];
     add(group, 1).await.expect("applied");
-    sums(&members, 1).await;
+    all_have(&members, 1).await;
     setup
         .wires
         .between(id(leader), id(cut_off), LinkState::Drops);
@@ -213,7 +200,7 @@ async fn a_follower_behind_a_silent_link_catches_up_when_it_carries_again() {
     assert!(members[cut_off].groups[0].with_machine(|sum| sum.total) < 21);
     setup.wires.between(id(leader), id(cut_off), LinkState::Up);
     let restored = tokio::time::Instant::now();
-    sums(&members, 21).await;
+    all_have(&members, 21).await;
     let took = restored.elapsed();
     assert!(took < Duration::from_secs(4), "it took {took:?}");
 }
@@ -234,7 +221,7 @@ async fn nothing_is_lost_when_connections_break_again_and_again() {
             answer.expect("a majority is left");
         }
     }
-    sums(&members, 200).await;
+    all_have(&members, 200).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -332,9 +319,7 @@ async fn a_leader_with_a_wrong_clock_is_better_than_none() {
         leads.transfer_leader(2).await.expect("asked");
         tokio::time::sleep(Duration::from_secs(1)).await;
     }
-    for other in [2, 3] {
-        setup.wires.between(1, other, LinkState::Drops);
-    }
+    setup.set_links(1, LinkState::Drops);
     add(&members[1].groups[0], 5).await.expect("two agree");
     setup.wires.unplug(2);
     members.remove(1).node.stop().await;
@@ -368,7 +353,7 @@ async fn a_request_with_one_entry_larger_than_all_bounds_still_goes() {
     for answer in answers {
         answer.expect("applied");
     }
-    sums(&members, 3).await;
+    all_have(&members, 3).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -378,7 +363,6 @@ async fn a_peer_that_was_removed_is_not_spoken_to_until_it_has_an_address_again(
     let leader = leader_of(&members, 0).await;
     let other = (leader + 1) % 3;
     let group = members[leader].groups[0].clone();
-    let total = |member: &Member| member.groups[0].with_machine(|sum| sum.total);
     add(&group, 1).await.expect("applied");
     until("it follows", || total(&members[other]) == 1).await;
     let (here, there) = (id(leader), id(other));

@@ -10,12 +10,12 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::BoxStream;
 use hikyaku_raft::{BoxedStream, Net};
 use hikyaku_storage::LogConfig;
+use hikyaku_test_node::{LinkState, address};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use crate::support::{Member, Setup, add_with, disks, leader_of, until};
-use crate::wires::{LinkState, address};
 
 const PACKET_BYTES: usize = 16 << 10;
 
@@ -126,8 +126,7 @@ fn setup(link: &Arc<Bottleneck>, groups: u64) -> Setup {
 }
 
 async fn connect_third(setup: &Setup, state: LinkState) {
-    setup.wires.between(1, 3, state);
-    setup.wires.between(2, 3, state);
+    setup.set_links(3, state);
     sleep(Duration::from_secs(5)).await;
 }
 

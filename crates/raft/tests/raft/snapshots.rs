@@ -4,22 +4,12 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_raft::RaftConfig;
+use hikyaku_raft::Group;
 use hikyaku_storage::{CrashKind, GroupId, SimDisk};
 
-use crate::support::{Member, Setup, add_with, disks, leader_of, until};
+use crate::support::{Member, Setup, Sum, add_with, disks, leader_of, until};
 
 const BODY_BYTES: usize = 4_096;
-
-fn setup() -> Setup {
-    Setup {
-        config: RaftConfig {
-            checkpoint_every_entries: 100,
-            ..RaftConfig::default()
-        },
-        ..Setup::default()
-    }
-}
 
 /// Three members of which the last was stopped and has missed so much that the log it needs is purged.
 struct Behind {
@@ -36,6 +26,35 @@ fn body(number: u64) -> Bytes {
     body.into()
 }
 
+/// Adds at least so many entries, and more until the log is purged. Returns the sum.
+pub async fn fill_until_purged(leader: &Member, entries: u64) -> u64 {
+    let log = leader.log.group(GroupId(1));
+    let is_purged = || log.state().last_purged.is_some_and(|id| id.index > 10);
+    let (mut number, mut total) = (0, 0);
+    while !is_purged() || number < entries {
+        for _ in 0..50 {
+            // Every other body stays needed.
+            number += 1;
+            let added = add_with(&leader.groups[0], 1 + number % 2, body(number));
+            total = added.await.expect("applied");
+        }
+        tokio::time::sleep(Duration::from_millis(600)).await;
+        assert!(number < 100_000, "the log is not purged");
+    }
+    total
+}
+
+/// `one` needs more than `count` bodies, and `other` has the same.
+pub async fn assert_same_bodies(one: &Group<Sum>, other: &Group<Sum>, count: usize) {
+    let live = one.with_machine(|sum| sum.live().clone());
+    let names: Vec<(u64, u32)> = live.iter().map(|index| (*index, 0)).collect();
+    assert!(names.len() > count, "many bodies are needed");
+    let here = one.read_bodies(&names).await;
+    for (here, there) in here.into_iter().zip(other.read_bodies(&names).await) {
+        assert_eq!(here.expect("here"), there.expect("there"));
+    }
+}
+
 impl Behind {
     async fn new(setup: Setup) -> Self {
         let disks = disks();
@@ -50,24 +69,7 @@ impl Behind {
         setup.wires.unplug(3);
         gone.node.stop().await;
         let place = leader_of(&members, 0).await;
-        let mut total = 0;
-        let purged = |members: &[Member]| {
-            let log = members[place].log.group(GroupId(1));
-            log.state().last_purged.is_some_and(|id| id.index > 10)
-        };
-        let mut number = 0;
-        while !purged(&members) || number < 1_000 {
-            assert!(number < 100_000, "the log is not purged");
-            for _ in 0..50 {
-                // Every other body stays needed.
-                number += 1;
-                let added = 1 + number % 2;
-                let group = &members[place].groups[0];
-                total = add_with(group, added, body(number)).await.expect("applied");
-            }
-            tokio::time::sleep(Duration::from_millis(600)).await;
-            assert!(number < 100_000, "nothing is ever purged");
-        }
+        let total = fill_until_purged(&members[place], 1_000).await;
         let leader = place as u64 + 1;
         Self {
             setup,
@@ -89,23 +91,14 @@ impl Behind {
             group.with_machine(|sum| sum.total) == self.total
         })
         .await;
-        let live = group.with_machine(|sum| sum.live().clone());
-        let names: Vec<(u64, u32)> = live.iter().map(|index| (*index, 0)).collect();
-        assert!(names.len() > 400, "many bodies are needed");
-        let there = &self.members[self.leader as usize - 1].groups[0];
-        let (here, there) = (
-            group.read_bodies(&names).await,
-            there.read_bodies(&names).await,
-        );
-        for (here, there) in here.into_iter().zip(there) {
-            assert_eq!(here.expect("here"), there.expect("there"));
-        }
+        let leader = &self.members[self.leader as usize - 1].groups[0];
+        assert_same_bodies(group, leader, 400).await;
     }
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_follower_behind_a_purged_log_catches_up() {
-    let behind = Behind::new(setup()).await;
+    let behind = Behind::new(Setup::checkpointing_every(100)).await;
     let member = behind.back().await;
     behind.caught_up(&member).await;
     assert!(
@@ -116,7 +109,7 @@ async fn a_follower_behind_a_purged_log_catches_up() {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_transfer_that_broke_off_goes_on_where_it_was() {
-    let behind = Behind::new(setup()).await;
+    let behind = Behind::new(Setup::checkpointing_every(100)).await;
     let before = behind.setup.wires.carried(behind.leader, 3);
     let live = behind.members[0].groups[0].with_machine(|sum| sum.live().len());
     let bodies = (live * BODY_BYTES) as u64;
@@ -132,15 +125,9 @@ async fn a_transfer_that_broke_off_goes_on_where_it_was() {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_receiver_that_loses_its_power_half_way_begins_anew() {
-    let slow = RaftConfig {
-        snapshot_bytes_per_second: 1 << 20,
-        ..setup().config
-    };
-    let behind = Behind::new(Setup {
-        config: slow,
-        ..setup()
-    })
-    .await;
+    let mut slow = Setup::checkpointing_every(100);
+    slow.config.snapshot_bytes_per_second = 1 << 20;
+    let behind = Behind::new(slow).await;
     let before = behind.setup.wires.carried(behind.leader, 3);
     let member = behind.back().await;
     until("something has arrived", || {

@@ -3,11 +3,11 @@
 use std::sync::Arc;
 
 use hikyaku_storage::{GroupId, SimDisk};
+use hikyaku_test_node::LinkState;
 use tokio::time::sleep;
 
-use crate::old_copies::{LONG, REMEMBERED, all_have, cut, total};
-use crate::support::{Member, Setup, add, disks, leader_of, open, until};
-use crate::wires::LinkState;
+use crate::old_copies::{LONG, REMEMBERED};
+use crate::support::{Member, Setup, add, all_have, cut, disks, leader_of, open, total, until};
 
 /// Group 1 has 10 on the first disk and on the image, and 70 on the third node, which runs but is isolated.
 struct Scenario {
@@ -25,16 +25,10 @@ async fn add_to(members: &[Member], group: usize, entries: u64, number: u64) {
     }
 }
 
-fn connect_third(setup: &Setup, state: LinkState) {
-    setup.wires.between(1, 3, state);
-    setup.wires.between(2, 3, state);
-}
-
 /// With two groups, node 1 has seen group 2 advance beyond the image. With one, it cannot know that the image is stale.
 async fn scenario(groups: u64) -> Scenario {
-    let (mut setup, disks) = (Setup::default(), disks());
+    let (mut setup, disks) = (Setup::checkpointing_every(100), disks());
     setup.groups = groups;
-    setup.config.checkpoint_every_entries = 100;
     let mut members = setup.found(&disks).await;
     add_to(&members, 0, 10, 1).await;
     sleep(REMEMBERED).await;
@@ -49,7 +43,7 @@ async fn scenario(groups: u64) -> Scenario {
     sleep(REMEMBERED).await;
     add_to(&members, 0, 1, 0).await;
     sleep(REMEMBERED).await;
-    connect_third(&setup, LinkState::Drops);
+    setup.set_links(3, LinkState::Drops);
     cut(&setup, 2, members.remove(0), &disks[1]);
     Scenario {
         setup,
@@ -80,7 +74,7 @@ async fn a_stale_volume_does_not_vote_in_groups_that_were_quiet() {
     }
     assert_eq!(second.node.old_copies(), [1, 2]);
 
-    connect_third(&it.setup, LinkState::Up);
+    it.setup.set_links(3, LinkState::Up);
     let intact = [first, it.third];
     all_have(&intact, 70).await;
     until("both are replaced", || second.node.damaged().len() == 2).await;
@@ -107,7 +101,7 @@ async fn a_volume_stays_stale_after_a_restart_without_the_replica_that_proved_it
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn no_stale_replica_is_replaced_until_the_stale_marks_are_durable() {
     let it = scenario(2).await;
-    connect_third(&it.setup, LinkState::Up);
+    it.setup.set_links(3, LinkState::Up);
     let _first = it.setup.start(1, &it.first).await;
     let mut second = it.setup.start_empty(2, &it.image).await;
     it.image.set_capacity(Some(it.image.used_bytes()));
@@ -151,7 +145,7 @@ async fn a_diverged_replica_is_reported_and_keeps_its_data() {
             let disk = cut(&it.setup, 3, third, &it.third_disk);
             third = it.setup.start(3, &disk).await;
         }
-        connect_third(&it.setup, LinkState::Up);
+        it.setup.set_links(3, LinkState::Up);
         sleep(LONG).await;
 
         let case = format!("{entries} entries, restart: {restarts}");
@@ -169,9 +163,9 @@ async fn a_diverged_replica_is_reported_and_keeps_its_data() {
 async fn a_diverged_replica_stays_so_across_a_restart_until_it_is_recovered() {
     let it = scenario(1).await;
     let _majority = diverge(&it, 5).await;
-    connect_third(&it.setup, LinkState::Up);
+    it.setup.set_links(3, LinkState::Up);
     sleep(LONG).await;
-    connect_third(&it.setup, LinkState::Drops);
+    it.setup.set_links(3, LinkState::Drops);
     let disk = cut(&it.setup, 3, it.third, &it.third_disk);
     let third = [it.setup.start(3, &disk).await];
     until("reported", || third[0].node.old_copies() == [1]).await;
@@ -189,7 +183,7 @@ async fn the_majority_prevails_when_it_starts_after_the_diverged_replica() {
     let [first, second] = diverge(&it, 5).await;
     let first = cut(&it.setup, 1, first, &it.first);
     let second = cut(&it.setup, 2, second, &it.image);
-    connect_third(&it.setup, LinkState::Up);
+    it.setup.set_links(3, LinkState::Up);
     let first = it.setup.start(1, &first).await;
     sleep(LONG).await;
     let majority = [first, it.setup.start(2, &second).await];
@@ -205,7 +199,7 @@ async fn the_majority_prevails_when_it_starts_after_the_diverged_replica() {
 async fn stale_replicas_elect_nobody_who_lacks_what_an_unknown_node_has_committed() {
     let it = scenario(1).await;
     let disk = cut(&it.setup, 3, it.third, &it.third_disk);
-    connect_third(&it.setup, LinkState::Up);
+    it.setup.set_links(3, LinkState::Up);
     let unaware = Setup {
         nodes: 2,
         ..it.setup.clone()

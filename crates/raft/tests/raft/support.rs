@@ -6,16 +6,15 @@ use std::sync::{Arc, Weak};
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use hikyaku_proto::{founding, node as wire};
+use hikyaku_proto::node as wire;
 use hikyaku_raft::{
-    DatedTime, FollowerClock, FoundingCalls, Group, GroupClock, GroupSpec, Identity, LiveRun,
-    Machine, MachineError, Net, NodeCalls, OpenGroupError, Peers, ProposeError, RaftConfig,
-    RaftNode, WallClock,
+    DatedTime, FollowerClock, Group, GroupClock, GroupSpec, Identity, LiveRun, Machine,
+    MachineError, Net, NodeCalls, OpenGroupError, Peers, ProposeError, RaftConfig, RaftNode,
+    WallClock,
 };
-use hikyaku_storage::{Log, LogConfig, SimDisk, Work};
+use hikyaku_storage::{CrashKind, Log, LogConfig, SimDisk, Work};
+use hikyaku_test_node::{LinkState, NoBootstrap, Wires, address};
 pub use hikyaku_test_support::wait::until;
-
-use crate::wires::{Wires, address};
 
 /// A partition's clock without any time.
 pub struct NoClock;
@@ -225,18 +224,6 @@ impl NodeCalls for NoCalls {
     }
 }
 
-/// Nodes know each other from the start here.
-struct NoFounding;
-
-impl FoundingCalls for NoFounding {
-    fn look(&self) -> BoxFuture<'_, founding::Standing> {
-        Box::pin(async { founding::Standing::default() })
-    }
-    fn promise(&self, _: founding::PromiseRequest) -> BoxFuture<'_, founding::PromiseResponse> {
-        Box::pin(async { founding::PromiseResponse::default() })
-    }
-}
-
 /// A node, with replicas of some groups.
 pub struct Member {
     pub node: RaftNode,
@@ -286,6 +273,13 @@ impl Default for Setup {
 }
 
 impl Setup {
+    /// The default, with a checkpoint after so many entries.
+    pub fn checkpointing_every(entries: u64) -> Self {
+        let mut setup = Self::default();
+        setup.config.checkpoint_every_entries = entries;
+        setup
+    }
+
     /// Starts node `id` from its disk; its replicas have the node's number.
     pub async fn start(&self, id: u64, disk: &Arc<SimDisk>) -> Member {
         let mut member = self.start_empty(id, disk).await;
@@ -300,7 +294,7 @@ impl Setup {
     pub async fn start_empty(&self, id: u64, disk: &Arc<SimDisk>) -> Member {
         let log =
             Log::open(Arc::clone(disk) as _, self.storage.clone(), Work::Task).expect("opens");
-        let plug: Arc<dyn Net> = self.wires.plug(id);
+        let plug: Arc<dyn Net> = Arc::new(self.wires.used_by(id));
         let net = match &self.secured {
             Some(secured) => secured(id, plug),
             None => plug,
@@ -318,7 +312,7 @@ impl Setup {
         let calls = NoCalls::default();
         let parked = Arc::downgrade(&calls.parked);
         node.answer(Arc::new(calls));
-        node.serve(address(id), Arc::new(NoFounding))
+        node.serve(address(id), Arc::new(NoBootstrap))
             .await
             .expect("listens");
         node.start_maintenance();
@@ -331,12 +325,25 @@ impl Setup {
         }
     }
 
-    /// Starts all three and founds the groups from node 1.
-    pub async fn found(&self, disks: &[Arc<SimDisk>]) -> Vec<Member> {
+    /// Starts the nodes from 1 on, one for each disk.
+    pub async fn start_all(&self, disks: &[Arc<SimDisk>]) -> Vec<Member> {
         let mut members = Vec::new();
         for (disk, id) in disks.iter().zip(1..) {
             members.push(self.start(id, disk).await);
         }
+        members
+    }
+
+    /// Sets all links of a node, both ways.
+    pub fn set_links(&self, node: u64, state: LinkState) {
+        for other in (1..=self.nodes).filter(|other| *other != node) {
+            self.wires.between(node, other, state);
+        }
+    }
+
+    /// Starts all three and founds the groups from node 1.
+    pub async fn found(&self, disks: &[Arc<SimDisk>]) -> Vec<Member> {
+        let members = self.start_all(disks).await;
         for group in &members[0].groups {
             let voters = BTreeMap::from([(1, 1), (2, 2), (3, 3)]);
             group.found(voters).await.expect("founded");
@@ -368,4 +375,25 @@ pub async fn leader_of(members: &[Member], group: usize) -> usize {
     until("a leader", || members.iter().any(serving)).await;
     let place = members.iter().position(serving);
     place.expect("one serves")
+}
+
+/// The sum of a member's first group.
+pub fn total(member: &Member) -> u64 {
+    member.groups[0].with_machine(|sum| sum.total)
+}
+
+/// Waits until the first group of each member has this sum.
+pub async fn all_have(members: &[Member], sum: u64) {
+    until("all have applied it", || {
+        members.iter().all(|member| total(member) == sum)
+    })
+    .await;
+}
+
+/// Ends a member as a power cut does.
+pub fn cut(setup: &Setup, id: u64, member: Member, disk: &Arc<SimDisk>) -> Arc<SimDisk> {
+    setup.wires.unplug(id);
+    let disk = Arc::new(disk.crash(CrashKind::PowerCut));
+    drop(member);
+    disk
 }

@@ -6,9 +6,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::future::BoxFuture;
-use futures_util::stream::BoxStream;
 use hikyaku_raft::{BoxedStream, Credentials, CredentialsError, Net, SecureNet};
+use hikyaku_test_node::{Wires, address};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
 use rustls::RootCertStore;
 use rustls::crypto::ring;
@@ -16,7 +15,7 @@ use rustls::sign::CertifiedKey;
 use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
 
-use crate::support::{Member, Setup, add, disks, leader_of, until};
+use crate::support::{Member, Setup, add, all_have, disks, leader_of, total, until};
 
 const CLUSTER: &str = "orders.hikyaku";
 
@@ -92,13 +91,7 @@ async fn nodes_with_certificates_of_the_cluster_replicate() {
             .await
             .expect("applied");
     }
-    let everywhere = || {
-        let mut totals = members
-            .iter()
-            .map(|m| m.groups[0].with_machine(|sum| sum.total));
-        totals.all(|total| total == 210)
-    };
-    until("all have all", everywhere).await;
+    all_have(&members, 210).await;
 }
 
 /// Node 1 is set up right, node 2 with `own` and `secure`. No connection between them is accepted.
@@ -109,7 +102,7 @@ async fn never_meet(
 ) -> [Member; 2] {
     let good = credentials(&[&authority], authority.node(1));
     let own = own(&authority);
-    let wires = crate::wires::Wires::default();
+    let wires = Wires::default();
     let disks = disks();
     let setup = |secured| Setup {
         secured,
@@ -209,77 +202,48 @@ async fn certificates_are_renewed_without_a_lost_entry() {
         (&[&old, &new], &new),
         (&[&new], &new),
     ];
-    let mut total = 0;
+    let mut sum = 0;
     for (trusted, own) in steps {
         for (sender, node) in senders.iter().zip(1..) {
             sender.send_replace(credentials(trusted, own.node(node)));
             for _ in 0..10 {
-                total += 1;
-                assert_eq!(add(group, 1).await.expect("applied"), total);
+                sum += 1;
+                assert_eq!(add(group, 1).await.expect("applied"), sum);
             }
         }
         // What stands goes on as it began; now each connection is made anew.
         for other in (1..=3).filter(|other| *other != leader as u64 + 1) {
             setup.wires.break_after(leader as u64 + 1, other, 1);
-            total += 1;
-            assert_eq!(add(group, 1).await.expect("applied"), total);
+            sum += 1;
+            assert_eq!(add(group, 1).await.expect("applied"), sum);
             tokio::time::sleep(Duration::from_secs(2)).await;
         }
     }
-    let everywhere = || {
-        let mut totals = members
-            .iter()
-            .map(|m| m.groups[0].with_machine(|sum| sum.total));
-        totals.all(|applied| applied == total)
-    };
-    until("all have all", everywhere).await;
+    all_have(&members, sum).await;
 }
 
 #[test]
 fn a_cluster_name_that_no_certificate_can_carry_is_refused() {
     let authority = Authority::new();
     let (_, credentials) = watch::channel(credentials(&[&authority], authority.node(1)));
-    let plug = crate::wires::Wires::default().plug(1);
+    let plug = Arc::new(Wires::default().used_by(1));
     let refused = SecureNet::new(plug, "orders of spring", credentials).err();
     assert!(
         matches!(refused, Some(CredentialsError::ClusterName(name)) if name == "orders of spring")
     );
 }
 
-/// Rejects connections to some nodes.
-struct Firewall(Arc<dyn Net>, &'static [u64]);
-
-impl Net for Firewall {
-    fn connect(&self, to: String) -> BoxFuture<'static, io::Result<BoxedStream>> {
-        if self.1.iter().any(|node| crate::wires::address(*node) == to) {
-            return Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) });
-        }
-        self.0.connect(to)
-    }
-
-    fn listen(
-        &self,
-        address: String,
-    ) -> BoxFuture<'static, io::Result<BoxStream<'static, io::Result<BoxedStream>>>> {
-        self.0.listen(address)
-    }
-}
-
 /// Node 3 accepts no connections and reaches only node 2, so node 1 needs a relay and a reverse connection.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn certificates_are_checked_end_to_end_through_tunnels() {
     let authority = Authority::new();
-    let secure =
-        secured(move |node| credentials(&[&authority], authority.node(node))).expect("secured");
     let setup = Setup {
-        secured: Some(Arc::new(move |node, plug| {
-            secure(
-                node,
-                Arc::new(Firewall(plug, if node == 3 { &[1] } else { &[3] })),
-            )
-        })),
+        secured: secured(move |node| credentials(&[&authority], authority.node(node))),
         ..Setup::default()
     };
+    for (from, to) in [(1, 3), (2, 3), (3, 1)] {
+        setup.wires.reject(from, to);
+    }
     let members = setup.found(&disks()).await;
     for member in &members {
         let peers = member.node.peers().clone();
@@ -293,10 +257,7 @@ async fn certificates_are_checked_end_to_end_through_tunnels() {
     .await;
     let leader = leader_of(&members, 0).await;
     add(&members[leader].groups[0], 5).await.expect("applied");
-    until("node 3 has it", || {
-        members[2].groups[0].with_machine(|sum| sum.total) == 5
-    })
-    .await;
+    until("node 3 has it", || total(&members[2]) == 5).await;
 
     let request = || first.submit(3, Default::default(), Duration::from_secs(1));
     request().await.expect("relayed");
@@ -313,17 +274,17 @@ async fn certificates_are_checked_end_to_end_through_tunnels() {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn idle_connections_do_not_block_the_handshake_of_a_peer() {
-    let (authority, wires) = (Authority::new(), crate::wires::Wires::default());
+    let (authority, wires) = (Authority::new(), Wires::default());
     let net = |node| {
         let (_, credentials) = watch::channel(credentials(&[&authority], authority.node(node)));
-        SecureNet::new(wires.plug(node), CLUSTER, credentials).expect("a good name")
+        SecureNet::new(Arc::new(wires.used_by(node)), CLUSTER, credentials).expect("a good name")
     };
-    let address = crate::wires::address(1);
+    let address = address(1);
     let mut incoming = net(1).listen(address.clone()).await.expect("listens");
     let accepted = tokio::spawn(async move { incoming.next().await });
     let mut idle = Vec::new();
     for _ in 0..500 {
-        let connected = wires.plug(3).connect(address.clone()).await;
+        let connected = wires.used_by(3).connect(address.clone()).await;
         idle.push(connected.expect("connects"));
     }
     let _peer = net(2)
@@ -342,20 +303,17 @@ struct Link {
 
 impl Link {
     async fn new(credentials: [Credentials; 2]) -> Self {
-        let wires = crate::wires::Wires::default();
+        let wires = Wires::default();
         let credentials = credentials.map(watch::Sender::new);
         let nets = [0_usize, 1].map(|end| {
             SecureNet::new(
-                wires.plug(end as u64 + 1),
+                Arc::new(wires.used_by(end as u64 + 1)),
                 CLUSTER,
                 credentials[end].subscribe(),
             )
             .expect("a good name")
         });
-        let mut incoming = nets[0]
-            .listen(crate::wires::address(1))
-            .await
-            .expect("listens");
+        let mut incoming = nets[0].listen(address(1)).await.expect("listens");
         let accepted =
             tokio::spawn(async move { incoming.next().await.expect("open").expect("accepted") });
         Self {
@@ -366,7 +324,7 @@ impl Link {
     }
 
     async fn connect(&self) -> io::Result<BoxedStream> {
-        self.nets[1].connect(crate::wires::address(1)).await
+        self.nets[1].connect(address(1)).await
     }
 }
 
@@ -406,7 +364,7 @@ async fn the_connecting_node_reports_which_end_lacks_a_ca() {
         .await;
         let read = async { link.connect().await?.read_u8().await };
         read.await.expect_err("rejected");
-        let address = crate::wires::address(1);
+        let address = address(1);
         assert_eq!(
             link.nets[1].certificate_mismatches(),
             [format!("{address} {cause}")]

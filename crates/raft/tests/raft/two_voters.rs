@@ -5,18 +5,15 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_storage::{GroupId, SimDisk};
+use hikyaku_test_node::LinkState;
 use tokio::time::{Instant, sleep};
 
-use crate::old_copies::{LONG, cut, total};
-use crate::support::{Member, Setup, add, disks, leader_of, open, until};
-use crate::wires::LinkState;
+use crate::old_copies::LONG;
+use crate::support::{Member, Setup, add, cut, disks, leader_of, open, total, until};
 
 /// Three nodes. Replica 1 is the only voter, and has a sum of 7.
 async fn one_voter(setup: &Setup, disks: &[Arc<SimDisk>]) -> Vec<Member> {
-    let mut members = Vec::new();
-    for (disk, id) in disks.iter().zip(1..) {
-        members.push(setup.start(id, disk).await);
-    }
+    let members = setup.start_all(disks).await;
     let group = &members[0].groups[0];
     group.found([(1, 1)].into()).await.expect("done");
     leader_of(&members, 0).await;

@@ -1,35 +1,16 @@
 //! Opening and ending of plain streams.
 
-use std::io;
 use std::sync::Arc;
 
-use futures_util::future::BoxFuture;
-use futures_util::stream::BoxStream;
 use tokio::io::DuplexStream;
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::{Duration, Instant};
 
 use super::server::PlainServer;
 use super::*;
 use crate::transport::identity::Identity;
-use crate::transport::net::Net;
 use crate::transport::peers::Peers;
-
-/// Leads nowhere.
-struct NoNet;
-
-impl Net for NoNet {
-    fn connect(&self, _address: String) -> BoxFuture<'static, io::Result<BoxedStream>> {
-        Box::pin(async { Err(io::ErrorKind::ConnectionRefused.into()) })
-    }
-
-    fn listen(
-        &self,
-        _address: String,
-    ) -> BoxFuture<'static, io::Result<BoxStream<'static, io::Result<BoxedStream>>>> {
-        Box::pin(async { Err(io::ErrorKind::Unsupported.into()) })
-    }
-}
+use crate::transport::tests::Pipe;
 
 fn member(node: u64, cluster: u128) -> Identity {
     let identity = Identity::new(node);
@@ -41,8 +22,9 @@ fn member(node: u64, cluster: u128) -> Identity {
 fn connected() -> (DuplexStream, watch::Sender<bool>) {
     let (near, far) = tokio::io::duplex(1 << 16);
     let running = watch::Sender::new(false);
+    let nowhere = Pipe(mpsc::unbounded_channel().0);
     let server = PlainServer {
-        peers: Peers::new(Arc::new(NoNet), member(2, 7), []),
+        peers: Peers::new(Arc::new(nowhere), member(2, 7), []),
         answers: Arc::new(|requests| {
             let answers = requests.map_ok(|requests| wire::Answers {
                 probe: requests.probe,

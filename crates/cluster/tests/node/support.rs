@@ -1,0 +1,176 @@
+//! Starting and stopping nodes, and steps that the tests of several modules take.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use hikyaku_cluster::{Node, NodeSettings, PartitionHandle, ReceiveError, Received};
+use hikyaku_metadata::{Attributes, CreateQueue, QueueRecord, TenantId};
+use hikyaku_queue::{Command, Operation, PartitionId, RequestId};
+use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{NodeBuilder, Wires};
+use hikyaku_test_support::wait::until;
+use tokio::task::JoinHandle;
+
+use super::three_nodes::disks;
+use super::{Expect, bodies, up_to, waiting};
+
+/// Starts the founders, one for each disk. They are not ready yet.
+pub async fn start_founders(
+    wires: &Wires,
+    disks: &[Arc<SimDisk>],
+    adjust: impl Fn(NodeBuilder) -> NodeBuilder,
+) -> Vec<Arc<Node>> {
+    let mut nodes = Vec::new();
+    for (disk, node) in disks.iter().zip(1..) {
+        let builder = adjust(NodeBuilder::founder(wires, node, disk));
+        nodes.push(builder.start().await);
+    }
+    nodes
+}
+
+/// Three ready nodes with adjusted settings.
+pub async fn cluster_with(adjust: impl Fn(&mut NodeSettings)) -> Vec<Arc<Node>> {
+    let adjusted = |mut builder: NodeBuilder| {
+        adjust(&mut builder.settings);
+        builder
+    };
+    let nodes = start_founders(&Wires::default(), &disks(), adjusted).await;
+    until("ready", || nodes.iter().all(|node| node.is_ready())).await;
+    nodes
+}
+
+pub async fn stop_all(nodes: impl IntoIterator<Item = impl AsRef<Node>>) {
+    for node in nodes {
+        node.as_ref().stop().await;
+    }
+}
+
+/// Closes the listener of a node, and stops it.
+pub async fn lose(wires: &Wires, node: impl AsRef<Node>) {
+    wires.unplug(node.as_ref().id());
+    node.as_ref().stop().await;
+}
+
+pub async fn lose_all(wires: &Wires, nodes: impl IntoIterator<Item = Arc<Node>>) {
+    for node in nodes {
+        lose(wires, node).await;
+    }
+}
+
+/// The replica of a partition on this node.
+pub fn hosted(node: &Node, partition: PartitionId) -> PartitionHandle {
+    node.router().partition(partition).expect("hosted")
+}
+
+/// The node that leads a partition, as far as the replica on `node` knows.
+pub fn leader_of(node: &Node, partition: PartitionId) -> u64 {
+    hosted(node, partition)
+        .leadership()
+        .leader_node
+        .expect("elected")
+}
+
+/// The request for a standard queue without attributes and tags.
+pub fn new_queue(tenant: TenantId, name: &str) -> CreateQueue {
+    CreateQueue {
+        tenant,
+        name: name.to_owned(),
+        fifo: false,
+        attributes: Attributes::default(),
+        tags: BTreeMap::new(),
+    }
+}
+
+pub async fn create_queue(node: &Node, create: CreateQueue) -> Arc<QueueRecord> {
+    let (tenant, name) = (create.tenant, create.name.clone());
+    node.create_queue(create).await.expect("created");
+    let found = node.find_queue(tenant, &name).await;
+    found.expect("answered").expect("just created")
+}
+
+/// An existing queue of the default tenant, perhaps from the node's cache.
+pub async fn find_queue(node: &Node, name: &str) -> Arc<QueueRecord> {
+    let found = node.find_queue(TenantId::DEFAULT, name).await;
+    found.expect("answered").expect("it exists")
+}
+
+/// The same, with all acknowledged changes.
+pub async fn read_queue(node: &Node, name: &str) -> Arc<QueueRecord> {
+    let read = node.read_queue(TenantId::DEFAULT, name).await;
+    read.expect("answered").expect("it exists")
+}
+
+/// A command without a deadline.
+pub fn command(queue: &QueueRecord, request_id: u128, operation: Operation) -> Command {
+    Command {
+        request_id: RequestId(request_id),
+        not_after: u64::MAX,
+        queue: queue.descriptor.id,
+        descriptor_version: queue.descriptor.version,
+        operation,
+    }
+}
+
+pub fn receive_operation(max: u16) -> Operation {
+    Operation::Receive {
+        max,
+        visibility_timeout_ms: None,
+        attempt_id: None,
+    }
+}
+
+/// Starts a receive that waits for 20 seconds.
+pub fn spawn_long_poll(
+    node: &Arc<Node>,
+    queue: &Arc<QueueRecord>,
+) -> JoinHandle<Result<Vec<Received>, ReceiveError>> {
+    let (node, queue) = (Arc::clone(node), Arc::clone(queue));
+    tokio::spawn(async move { node.receive(&queue, waiting(20)).await })
+}
+
+pub fn handles(received: &[Received]) -> Vec<&str> {
+    let messages = received.iter();
+    messages.map(|message| &*message.receipt_handle).collect()
+}
+
+/// Deletes messages. Each delete has to succeed.
+pub async fn delete_all(node: &Node, queue: &QueueRecord, received: &[Received]) {
+    let deleted = node.delete(queue, &handles(received)).await;
+    assert_eq!(deleted, vec![Ok(()); received.len()]);
+}
+
+/// Receives and deletes so many messages. Each step has to succeed.
+pub async fn consume(node: &Node, queue: &QueueRecord, messages: usize) {
+    let mut deleted = 0;
+    while deleted < messages {
+        let received = node.received(queue, up_to(10)).await;
+        assert!(!received.is_empty(), "{deleted} of {messages} are there");
+        delete_all(node, queue, &received).await;
+        deleted += received.len();
+    }
+}
+
+/// Receives until so many messages have come.
+pub async fn receive_all(node: &Node, queue: &QueueRecord, messages: usize) -> BTreeSet<u8> {
+    let mut seen = BTreeSet::new();
+    while seen.len() < messages {
+        let received = node.received(queue, waiting(10)).await;
+        assert!(!received.is_empty(), "only {seen:?} are there");
+        seen.extend(bodies(&received));
+    }
+    seen
+}
+
+/// What is left in a queue, each message once.
+pub async fn drain(node: &Node, queue: &QueueRecord) -> Vec<u8> {
+    let queue = find_queue(node, &queue.name).await;
+    let mut seen = Vec::new();
+    loop {
+        let received = node.received(&queue, up_to(10)).await;
+        if received.is_empty() {
+            seen.sort_unstable();
+            return seen;
+        }
+        seen.extend(bodies(&received));
+    }
+}
