@@ -25,7 +25,7 @@ struct Event {
     details: String,
     outcome: Option<String>,
     /// `None` until this node is a cluster member.
-    trail: Option<(Arc<Records>, AuditTrail)>,
+    trail: Option<AuditTrail>,
 }
 
 /// The details that identify the target of a request. `tenant` is an id or a name, as the caller gave it.
@@ -60,10 +60,7 @@ impl AuditEvent {
             source: caller.source,
             details: String::new(),
             outcome: None,
-            trail: records.map(|records| {
-                let trail = AuditTrail::new(&records, record);
-                (records, trail)
-            }),
+            trail: records.map(|records| AuditTrail::new(&records, record)),
         })))
     }
 
@@ -81,8 +78,8 @@ impl AuditEvent {
             written.expect("a String takes every character");
         }
         match (&mut event.trail, name) {
-            (Some((_, trail)), "tenant") => trail.record.tenant = Some(value),
-            (Some((_, trail)), _) => trail.record.set_detail(name, value),
+            (Some(trail), "tenant") => trail.record.tenant = Some(value),
+            (Some(trail), _) => trail.record.set_detail(name, value),
             (None, _) => {}
         }
     }
@@ -96,17 +93,17 @@ impl AuditEvent {
 
     /// Stores the intent with the details so far. A handler calls it after its checks and before it has any effect.
     pub(crate) async fn begin(&mut self, rule: AuditRule) -> Result<(), Status> {
-        let Some((records, trail)) = self.trail() else {
+        let Some(trail) = self.trail() else {
             return Ok(());
         };
-        let begun = trail.begin(records, rule).await;
+        let begun = trail.begin(rule).await;
         begun.map_err(|error| Status::unavailable(error.to_string()))
     }
 
     /// Gives the audit log the outcome ahead of the response, for an operation that shuts down the node.
     pub(crate) fn finish_early(&mut self, outcome: &str) {
-        if let Some((records, trail)) = self.trail() {
-            trail.finish_now(records, outcome);
+        if let Some(trail) = self.trail() {
+            trail.finish_now(outcome);
         }
     }
 
@@ -115,21 +112,18 @@ impl AuditEvent {
         if let Some(event) = &mut self.0 {
             event.outcome.get_or_insert_with(|| outcome.to_owned());
         }
-        if let Some((records, trail)) = self.trail() {
-            trail.finish(records, outcome).await;
+        if let Some(trail) = self.trail() {
+            trail.finish(outcome).await;
         }
     }
 
-    fn trail(&mut self) -> Option<&mut (Arc<Records>, AuditTrail)> {
+    fn trail(&mut self) -> Option<&mut AuditTrail> {
         self.0.as_mut()?.trail.as_mut()
     }
 }
 
 impl Drop for Event {
     fn drop(&mut self) {
-        if let Some((records, trail)) = &mut self.trail {
-            trail.abandon(records);
-        }
         tracing::info!(
             operation = self.operation,
             role = ?self.role,

@@ -99,7 +99,7 @@ impl AdminService {
                 .wait_for(|it| matches!(it, StartupState::Member(_)))
                 .await;
             if let Ok(StartupState::Member(records)) = state.as_deref() {
-                AuditTrail::new(records, record).finish_now(records, AUDIT_OK);
+                AuditTrail::new(records, record).finish_now(AUDIT_OK);
             }
         });
     }

@@ -12,12 +12,10 @@
 //! Only the last makes a call from this crate into one of those.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, OnceLock, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
 use hikyaku_metadata::{QueueRecord, message_group_partition};
-use hikyaku_proto::node as wire;
 use hikyaku_queue::{PartitionId, QueueId};
 use hikyaku_raft::Peers;
 use hikyaku_tasks::Supervisor;
@@ -31,6 +29,7 @@ pub use crate::jobs::{Job, JobLimits, Jobs, Step};
 pub use crate::limits::background::Background;
 use crate::node::Node;
 pub use crate::partition::{DELIVERED_MAX, SENT_AT_BYTES, Wakeups, is_inherited, stamp, unstamp};
+pub use crate::ports::SampleCollector;
 pub use crate::router::Request;
 pub use crate::router::queue_numbers::QueueSet;
 pub use crate::router::stored_bytes::StoredBytes;
@@ -43,24 +42,6 @@ const BARRIER_PAUSE: Duration = Duration::from_millis(50);
 
 /// A running process renews its Watch request every second.
 const RUNNING_WITHIN: Duration = Duration::from_secs(3);
-
-/// Responds to the requests of other processes for the console's time series.
-pub trait SampleCollector: Send + Sync {
-    /// Stores the samples of a process.
-    fn record(
-        self: Arc<Self>,
-        report: wire::SamplesRequest,
-    ) -> BoxFuture<'static, wire::SamplesResponse>;
-
-    /// Reads stored samples.
-    fn read(
-        self: Arc<Self>,
-        request: wire::TimeSeriesRequest,
-    ) -> BoxFuture<'static, wire::TimeSeriesResponse>;
-}
-
-/// Weak, because a collector holds its node.
-pub(crate) type CollectorSlot = OnceLock<Weak<dyn SampleCollector>>;
 
 impl Node {
     /// Whether this is a storage node rather than a router.
@@ -100,12 +81,12 @@ impl Node {
 
     /// The signals of the partitions that this node leads.
     pub fn wakeups(&self) -> &Wakeups {
-        &self.wakeups
+        &self.view().wakeups
     }
 
     /// Passes the requests of peers for time series to a collector. Only the first call has an effect.
     pub fn serve_samples(&self, collector: Weak<dyn SampleCollector>) {
-        self.collector.get_or_init(|| collector);
+        self.view().collector.get_or_init(|| collector);
     }
 
     /// The partition of a queue or topic for a message of this group.

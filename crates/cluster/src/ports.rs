@@ -1,9 +1,11 @@
-//! The node's sources of time and randomness, and its observer. Simulations replace them.
+//! The node's sources of time and randomness, and its observers. Simulations replace them.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use futures_util::future::BoxFuture;
+use hikyaku_proto::node as wire;
 use hikyaku_queue::{Outcome, PartitionId};
 use hikyaku_raft::WallClock;
 use rand::Rng;
@@ -16,6 +18,24 @@ pub trait ApplyObserver: Send + Sync + 'static {
     /// come again or be left out, but never out of order. The state machine waits for this call.
     fn applied(&self, partition: PartitionId, index: u64, head: &[u8], outcomes: &[Outcome]);
 }
+
+/// Responds to the requests of other processes for the console's time series.
+pub trait SampleCollector: Send + Sync {
+    /// Stores the samples of a process.
+    fn record(
+        self: Arc<Self>,
+        report: wire::SamplesRequest,
+    ) -> BoxFuture<'static, wire::SamplesResponse>;
+
+    /// Reads stored samples.
+    fn read(
+        self: Arc<Self>,
+        request: wire::TimeSeriesRequest,
+    ) -> BoxFuture<'static, wire::TimeSeriesResponse>;
+}
+
+/// Weak, because a collector holds its node.
+pub(crate) type CollectorSlot = OnceLock<Weak<dyn SampleCollector>>;
 
 /// The clocks of this machine.
 pub trait Clock: Send + Sync + 'static {

@@ -2,7 +2,6 @@
 
 use hikyaku_aws::error::AwsError;
 use hikyaku_aws::protocol::ServiceError;
-use hikyaku_records::Records;
 use hikyaku_records::{AUDIT_OK, AuditActor, AuditRecord, AuditRule, AuditTrail};
 
 use crate::context::RequestContext;
@@ -10,34 +9,20 @@ use crate::context::RequestContext;
 /// The kind of actor that is named by the subject of its token.
 pub(crate) const WEB_IDENTITY: &str = "web_identity";
 
-/// The trail of a running request. It is dropped unfinished when the client disconnects.
-pub(crate) struct Running<'a> {
-    pub(crate) records: &'a Records,
-    pub(crate) trail: AuditTrail,
-}
-
-impl Drop for Running<'_> {
-    fn drop(&mut self) {
-        self.trail.abandon(self.records);
-    }
-}
-
 /// Runs an action between the records of its intent and its outcome.
 pub(crate) async fn audited<T, E: ServiceError>(
-    records: &Records,
-    trail: AuditTrail,
+    mut trail: AuditTrail,
     rule: AuditRule,
     action: impl Future<Output = Result<T, E>>,
 ) -> Result<T, E> {
-    let trail = &mut Running { records, trail }.trail;
-    let result = match trail.begin(records, rule).await {
+    let result = match trail.begin(rule).await {
         Ok(()) => action.await,
         Err(_) => Err(AwsError::service_unavailable().into()),
     };
     let outcome = result
         .as_ref()
         .map_or_else(|error| error.shape().name, |_| AUDIT_OK);
-    trail.finish(records, outcome).await;
+    trail.finish(outcome).await;
     result
 }
 

@@ -1,7 +1,7 @@
 //! The context of a request: who sent it, from where, and the parts of the node that its action may use.
 
 use std::future::Future;
-use std::sync::Mutex;
+use std::sync::{Arc, Mutex};
 
 use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::arn::Regions;
@@ -107,7 +107,7 @@ impl<'a> RequestContext<'a, (), ()> {
 
 impl<'a, A, G> RequestContext<'a, A, G> {
     /// The usage and the audit log.
-    pub(crate) fn records(&self) -> &'a Records {
+    pub(crate) fn records(&self) -> &'a Arc<Records> {
         self.delivery.records()
     }
 }

@@ -15,7 +15,6 @@ use hikyaku_cluster::Node;
 use hikyaku_tasks::Task;
 
 use audit::buffer::AuditBuffer;
-use audit::writer::write_audit_log;
 use usage::history::History;
 
 pub use audit::buffer::AuditStats;
@@ -51,29 +50,6 @@ pub struct Records {
 }
 
 impl Records {
-    /// Stores audit records until it is dropped. [`Metering`] and [`Sampling`] are started separately.
-    pub fn start(node: Arc<Node>) -> Arc<Self> {
-        let time_series = Arc::new(TimeSeries::new(Arc::clone(&node)));
-        node.serve_samples(Arc::<TimeSeries>::downgrade(&time_series));
-        let audit_buffer = Arc::<AuditBuffer>::default();
-        Arc::new_cyclic(|records| {
-            let state = (records.clone(), Arc::clone(&audit_buffer));
-            let writer =
-                node.supervisor()
-                    .spawn_restarting("audit_log", state, |(records, buffer)| {
-                        write_audit_log(records, buffer)
-                    });
-            Self {
-                node,
-                meter: Arc::default(),
-                audit_buffer,
-                usage_history: tokio::sync::Mutex::default(),
-                time_series,
-                _audit_writer: writer,
-            }
-        })
-    }
-
     /// The node that stores them.
     pub fn node(&self) -> &Arc<Node> {
         &self.node

@@ -6,7 +6,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
-use hikyaku_admin::AdminService;
 use hikyaku_cluster::{
     ApplyObserver, CatalogueCopy, Clock, Entropy, IssuerClient, SystemClock, SystemEntropy,
 };
@@ -22,17 +21,14 @@ use tokio::sync::watch;
 use crate::config::Config;
 use crate::credentials::issuers::HttpIssuers;
 use crate::error::RunError;
-use crate::listeners::{operators, tcp::Tcp};
+use crate::listeners::admin_socket::{self, ServeOperators};
+use crate::listeners::tcp::Tcp;
 use crate::volume::{catalogue_store, permissions};
 use crate::{fault_layer, process_resources};
 
 /// Serves an open client port until the receiver is true.
 pub type ServeClients =
     Box<dyn FnOnce(Arc<Gateway>, watch::Receiver<bool>) -> BoxFuture<'static, ()> + Send>;
-
-/// Serves an open admin port until the future completes.
-pub type ServeOperators =
-    Box<dyn FnOnce(AdminService, BoxFuture<'static, ()>) -> BoxFuture<'static, ()> + Send>;
 
 /// The machine of one process.
 pub trait Platform: Send + Sync + 'static {
@@ -71,7 +67,7 @@ pub trait Platform: Send + Sync + 'static {
         tls: Option<Arc<ServerConfig>>,
         gateway: Arc<Gateway>,
     ) -> Result<Option<ServeOperators>, RunError> {
-        let open = |address| operators::open_tcp(address, &config.admin, tls, gateway);
+        let open = |address| admin_socket::open(address, &config.admin, tls, gateway);
         config.admin.listen.map(open).transpose()
     }
 

@@ -34,7 +34,6 @@ use hikyaku_metadata::{JoinNode, PlacementLimits};
 use hikyaku_raft::{FoundingPeers, Identity, Net, Peers, certificate_name};
 use hikyaku_records::Sampling;
 use hikyaku_records::{Metering, Records};
-use hikyaku_storage::Disk;
 use hikyaku_tasks::Task;
 use std::future::Future;
 use std::sync::Arc;
@@ -100,7 +99,7 @@ async fn open_ports_and_run(
     };
     let tls = config.tls.files();
     let tls = tls.map(|files| Tls::open(files, &clock)).transpose()?;
-    let mut operators_tls = tls.as_ref().map(Tls::admin_port);
+    let mut operators_tls = tls.as_ref().map(|tls| Arc::clone(&tls.admin_port));
     let access = AccessFiles {
         config: Arc::clone(&config),
         sealing: sealing.clone(),
@@ -117,23 +116,27 @@ async fn open_ports_and_run(
     )?;
     let peer_network = PeerNetwork::open(platform.net(), &config, &clock, &mut reloader)?;
     if let Some(metrics) = peer_network.metrics() {
-        clients.add_metrics(Arc::new(move |page| metrics.write(page)));
+        clients
+            .gateway
+            .add_metrics(Arc::new(move |page| metrics.write(page)));
     }
     if let Some(files) = config.admin.files() {
         let certificate = Certificate::of_admin_port(files, Arc::clone(&clock))?;
         operators_tls = Some(Arc::new(certificate.admin_port()?));
         let metrics = certificate.metrics();
-        clients.add_metrics(Arc::new(move |page| metrics.write(page)));
+        clients
+            .gateway
+            .add_metrics(Arc::new(move |page| metrics.write(page)));
         reloader.add(certificate);
     }
     let mut operators =
         OperatorListener::open(&*platform, &config, operators_tls, sealing, &clients)?;
     let tenant = LocalTenant {
-        gateway: clients.gateway(),
+        gateway: clients.gateway.clone(),
         tenant: config.auth.default_tenant(),
     };
-    let setup = hook.map(|hook| hook(clients.address(), tenant));
-    let startup = startup::complete(setup, clients.gateway(), open_gate);
+    let setup = hook.map(|hook| hook(clients.address, tenant));
+    let startup = startup::complete(setup, clients.gateway.clone(), open_gate);
     // A failed setup stops the node gracefully, and a stop cancels the setup.
     let (report_failure, mut failure) = oneshot::channel();
     let stop_signal = async move {
@@ -181,7 +184,7 @@ async fn run_node(
     let peers = match storage {
         Some(storage) => {
             let log = storage.log.clone();
-            clients.add_metrics(Arc::new(move |page| {
+            clients.gateway.add_metrics(Arc::new(move |page| {
                 storage_metrics::write(&log.stats(), page)
             }));
             operators.set_founding(&storage.founding);
@@ -236,11 +239,12 @@ async fn run_node(
             .map(|file| SavedSeries::load(Arc::clone(&records), file));
     }
     let metering = Metering::start(Arc::clone(&records));
-    let resources = platform.resources(&config, clients.gateway(), log.clone());
+    let resources = platform.resources(&config, clients.gateway.clone(), log.clone());
     let sampling = Sampling::start(Arc::clone(&records), resources);
-    let delivering = hikyaku_delivery::start(&clients.set_node(&records));
+    let delivering = hikyaku_delivery::start(&clients.gateway.set_node(&records));
+    tracing::info!(node = format_args!("{id:016x}"), address = %clients.address, "serving");
     operators.set_node(&records);
-    platform.started(&records, clients.gateway(), log);
+    platform.started(&records, clients.gateway.clone(), log);
 
     let mut level_marker = storage.map(|storage| LevelMarker::new(storage.disk.clone()));
     let volume = storage.zip(level_marker.as_mut());
@@ -276,7 +280,7 @@ async fn join_cluster(
     clients: &ClientListener,
 ) -> Result<KnownCluster, RunError> {
     let (peers, report) = (FoundingPeers::new(net), |status| {
-        clients.set_startup_status(status)
+        drop(clients.startup_status.send_replace(status))
     });
     let Some(storage) = storage else {
         let known: Vec<_> = config

@@ -7,10 +7,8 @@
 //! file's metadata (sled#1452); a second handle on its `db` file does the real fdatasync.
 
 use crate::disk::is_full;
-use std::collections::BTreeMap;
 use std::fs::File;
 use std::path::Path;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 /// The catalogue cache failed; delete its directory and rebuild.
@@ -34,24 +32,7 @@ impl CatalogueError {
 /// Keys with their values.
 pub type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
 
-/// A small ordered map with a revision, changed atomically.
-pub trait CatalogueStore: Send + Sync {
-    /// The revision of the last applied change; 0 for an empty catalogue.
-    fn revision(&self) -> Result<u64, CatalogueError>;
-    /// All pairs in key order.
-    fn load(&self) -> Result<Pairs, CatalogueError>;
-    /// Applies a change and its revision in one durable step. Deletes come before puts.
-    fn apply(
-        &self,
-        revision: u64,
-        puts: Pairs,
-        deletes: Vec<Vec<u8>>,
-    ) -> Result<(), CatalogueError>;
-    /// Empties the catalogue, for a rebuild.
-    fn clear(&self) -> Result<(), CatalogueError>;
-}
-
-/// The catalogue in a sled directory.
+/// A small ordered map with a revision, changed atomically, in a sled directory.
 pub struct Catalogue {
     database: sled::Db,
     pairs: sled::Tree,
@@ -132,8 +113,9 @@ fn revision_key() -> Vec<u8> {
     [&[0], REVISION].concat()
 }
 
-impl CatalogueStore for Catalogue {
-    fn revision(&self) -> Result<u64, CatalogueError> {
+impl Catalogue {
+    /// The revision of the last applied change; 0 for an empty catalogue.
+    pub fn revision(&self) -> Result<u64, CatalogueError> {
         let Some(bytes) = self.pairs.get(revision_key())? else {
             return Ok(0);
         };
@@ -143,7 +125,8 @@ impl CatalogueStore for Catalogue {
         Ok(u64::from_le_bytes(bytes))
     }
 
-    fn load(&self) -> Result<Pairs, CatalogueError> {
+    /// All pairs in key order.
+    pub fn load(&self) -> Result<Pairs, CatalogueError> {
         let mut pairs = Vec::new();
         for pair in self.pairs.range::<Vec<u8>, _>(vec![1u8]..) {
             let (key, value) = pair?;
@@ -152,7 +135,8 @@ impl CatalogueStore for Catalogue {
         Ok(pairs)
     }
 
-    fn apply(
+    /// Applies a change and its revision in one durable step. Deletes come before puts.
+    pub fn apply(
         &self,
         revision: u64,
         puts: Pairs,
@@ -170,57 +154,10 @@ impl CatalogueStore for Catalogue {
         self.flush()
     }
 
-    fn clear(&self) -> Result<(), CatalogueError> {
+    /// Empties the catalogue, for a rebuild.
+    pub fn clear(&self) -> Result<(), CatalogueError> {
         self.pairs.clear()?;
         self.flush()
-    }
-}
-
-/// The catalogue in memory, for simulation: sled starts threads of its own.
-#[derive(Debug, Default)]
-pub struct MemoryCatalogue {
-    state: Mutex<MemoryState>,
-}
-
-#[derive(Debug, Default)]
-struct MemoryState {
-    revision: u64,
-    pairs: BTreeMap<Vec<u8>, Vec<u8>>,
-}
-
-impl MemoryCatalogue {
-    fn lock(&self) -> MutexGuard<'_, MemoryState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-impl CatalogueStore for MemoryCatalogue {
-    fn revision(&self) -> Result<u64, CatalogueError> {
-        Ok(self.lock().revision)
-    }
-
-    fn load(&self) -> Result<Pairs, CatalogueError> {
-        Ok(self.lock().pairs.clone().into_iter().collect())
-    }
-
-    fn apply(
-        &self,
-        revision: u64,
-        puts: Pairs,
-        deletes: Vec<Vec<u8>>,
-    ) -> Result<(), CatalogueError> {
-        let mut state = self.lock();
-        for key in deletes {
-            state.pairs.remove(&key);
-        }
-        state.pairs.extend(puts);
-        state.revision = revision;
-        Ok(())
-    }
-
-    fn clear(&self) -> Result<(), CatalogueError> {
-        *self.lock() = Default::default();
-        Ok(())
     }
 }
 
@@ -232,7 +169,10 @@ mod tests {
         (key.into(), value.into())
     }
 
-    fn behaves(store: &dyn CatalogueStore) {
+    #[test]
+    fn a_change_deletes_and_puts_with_its_revision() {
+        let dir = tempfile::tempdir().unwrap();
+        let store = Catalogue::open(dir.path().join("meta.sled")).unwrap();
         assert_eq!(store.revision().unwrap(), 0);
         store
             .apply(3, vec![pair("b", "2"), pair("a", "1")], vec![])
@@ -242,13 +182,6 @@ mod tests {
             .unwrap();
         assert_eq!(store.revision().unwrap(), 4);
         assert_eq!(store.load().unwrap(), [pair("a", "1"), pair("c", "3")]);
-    }
-
-    #[test]
-    fn both_twins_behave_alike() {
-        let dir = tempfile::tempdir().unwrap();
-        behaves(&Catalogue::open(dir.path().join("meta.sled")).unwrap());
-        behaves(&MemoryCatalogue::default());
     }
 
     #[test]

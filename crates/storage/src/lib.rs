@@ -27,7 +27,7 @@ mod segment;
 mod stats;
 mod types;
 
-pub use catalogue::{Catalogue, CatalogueError, CatalogueStore, MemoryCatalogue, Pairs};
+pub use catalogue::{Catalogue, CatalogueError, Pairs};
 pub use checkpoint::install::Install;
 pub use checkpoint::pin::{CheckpointPin, SnapshotPin};
 pub use config::{ConfigError, FIRST_SEGMENT_MIN, LogConfig};

@@ -21,9 +21,8 @@ use hikyaku_metadata::{
 use hikyaku_queue::{Descriptor, Operation, PartitionId, QueueId, Reply};
 use hikyaku_raft::{Group, Leadership, until_tick};
 
-use crate::metadata::control_plane::ControlPlane;
-use crate::ports::Entropy;
-use crate::router::{CallError, Request, Router};
+use crate::metadata::cluster_view::ClusterView;
+use crate::router::{CallError, Request};
 use crate::state_machines::MetadataMachine;
 use pending_calls::PendingCalls;
 
@@ -55,40 +54,20 @@ pub struct NewCluster {
 }
 
 /// Runs on every node with a replica of the metadata, and acts only on the leader.
+#[derive(Clone)]
 pub struct Controller {
-    group: Group<MetadataMachine>,
-    control: Arc<ControlPlane>,
-    router: Arc<Router>,
-    entropy: Arc<dyn Entropy>,
-    new_cluster: NewCluster,
-    deliveries: PendingCalls,
-    emptiness_checks: PendingCalls,
+    pub group: Group<MetadataMachine>,
+    pub view: Arc<ClusterView>,
+    pub new_cluster: NewCluster,
+    pub deliveries: Arc<PendingCalls>,
+    pub emptiness_checks: Arc<PendingCalls>,
 }
 
 impl Controller {
-    /// Prepares the task.
-    pub fn new(
-        group: Group<MetadataMachine>,
-        control: Arc<ControlPlane>,
-        router: Arc<Router>,
-        entropy: Arc<dyn Entropy>,
-        new_cluster: NewCluster,
-    ) -> Self {
-        Self {
-            group,
-            control,
-            router,
-            entropy,
-            new_cluster,
-            deliveries: PendingCalls::default(),
-            emptiness_checks: PendingCalls::default(),
-        }
-    }
-
     /// Runs until it is dropped or the replica is closed.
     pub async fn run(self) {
         // A predecessor may have failed while it served.
-        self.control.set_serving(false);
+        self.view.control.set_serving(false);
         let mut leadership = self.group.watch_leadership();
         let mut applied = self.group.watch_applied();
         let mut serving = None;
@@ -98,16 +77,16 @@ impl Controller {
             // have been in between.
             if serving.is_some_and(|term| !now.serving || term != now.term) {
                 serving = None;
-                self.control.set_serving(false);
+                self.view.control.set_serving(false);
                 tracing::info!(term = now.term, "lost metadata leadership");
             }
             if now.serving && serving.is_none() {
-                self.control.hear_voters().await;
+                self.view.control.hear_voters().await;
                 if leadership.has_changed().unwrap_or(false) {
                     continue;
                 }
                 serving = Some(now.term);
-                self.control.set_serving(true);
+                self.view.control.set_serving(true);
                 tracing::info!(term = now.term, "became metadata leader");
             }
             applied.borrow_and_update();
@@ -157,7 +136,7 @@ impl Controller {
             return;
         }
         let mut secret = [0; 64];
-        self.entropy.fill(&mut secret);
+        self.view.entropy.fill(&mut secret);
         let record = ClusterRecord {
             cluster_id: self.new_cluster.cluster_id,
             partitions: self.new_cluster.partitions,
@@ -170,9 +149,14 @@ impl Controller {
             cluster: record,
             placement: self.new_cluster.placement.clone(),
         };
-        if self.execute(Command::Found(found)).await {
+        if self
+            .view
+            .control
+            .execute_as_leader(Command::Found(found))
+            .await
+        {
             // A new cluster has no queue ids in use.
-            self.control.fence().set_verified(Some(0));
+            self.view.control.fence().set_verified(Some(0));
             tracing::info!(
                 cluster = format_args!("{cluster:032x}"),
                 "cluster bootstrapped"
@@ -206,7 +190,7 @@ impl Controller {
             descriptor_version: version,
             ..Request::new(partition, queue, Operation::PutDescriptor(descriptor))
         };
-        let Some(result) = self.deliveries.advance(&self.router, request).await else {
+        let Some(result) = self.deliveries.advance(&self.view.router, request).await else {
             return;
         };
         match result {
@@ -217,7 +201,10 @@ impl Controller {
                     version,
                     partition,
                 };
-                self.execute(Command::DescriptorDelivered(delivered)).await;
+                self.view
+                    .control
+                    .execute_as_leader(Command::DescriptorDelivered(delivered))
+                    .await;
             }
             Err(error) => {
                 tracing::warn!(
@@ -244,7 +231,7 @@ impl Controller {
 
     async fn release_if_empty(&self, queue: QueueId, version: u64, partition: PartitionId) {
         // Cheap, but the answer may come from a former leader. Only the log is certain.
-        let counts = self.router.peek_counts(partition, queue).await;
+        let counts = self.view.router.peek_counts(partition, queue).await;
         if counts.is_none_or(|it| it.visible + it.in_flight + it.delayed > 0) {
             return;
         }
@@ -252,7 +239,10 @@ impl Controller {
             descriptor_version: version,
             ..Request::new(partition, queue, Operation::AskEmpty)
         };
-        let asked = self.emptiness_checks.advance(&self.router, request).await;
+        let asked = self
+            .emptiness_checks
+            .advance(&self.view.router, request)
+            .await;
         let empty = Reply::Emptiness { empty: true };
         if asked == Some(Ok(empty)) {
             let emptied = PartitionEmptied {
@@ -260,24 +250,25 @@ impl Controller {
                 version,
                 partition,
             };
-            self.execute(Command::PartitionEmptied(emptied)).await;
+            self.view
+                .control
+                .execute_as_leader(Command::PartitionEmptied(emptied))
+                .await;
         }
     }
 
     async fn housekeep(&self) {
-        let Some(now_ms) = self.control.now_ms() else {
+        let Some(now_ms) = self.view.control.now_ms() else {
             return;
         };
         if self
             .group
             .with_machine(|machine| machine.0.housekeeping_due(now_ms))
         {
-            self.execute(Command::Housekeep).await;
+            self.view
+                .control
+                .execute_as_leader(Command::Housekeep)
+                .await;
         }
-    }
-
-    /// Whether the command was applied here. If not, another leader has the duties.
-    async fn execute(&self, command: Command) -> bool {
-        self.control.execute_as_leader(command).await
     }
 }

@@ -24,7 +24,6 @@ use tokio::time::{Instant, sleep};
 use crate::health::ConditionKind;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::inventory::INVENTORY_LIMIT;
-use crate::ports::Entropy;
 use crate::state_machines::MetadataMachine;
 
 /// The pauses between attempts.
@@ -43,8 +42,6 @@ pub struct Reconciler {
     pub group: Group<MetadataMachine>,
     /// What this node knows of the cluster.
     pub view: Arc<ClusterView>,
-    /// The source of the id for `lost-and-found`.
-    pub entropy: Arc<dyn Entropy>,
 }
 
 /// The progress of one comparison.
@@ -289,7 +286,7 @@ impl Reconciler {
                 return vec![adoption];
             }
             let lost = lost.filter(|it| it.descriptor.id == next);
-            let unused = TenantId::from_random(self.entropy.draw_nonzero_u64());
+            let unused = TenantId::from_random(self.view.entropy.draw_nonzero_u64());
             return vec![metadata.plan_adoption(slice.kind, lost, unused)];
         }
         let wanted = slice.into_iter().chain(lost.map(|it| &it.descriptor));

@@ -23,7 +23,6 @@ use crate::clock::millis;
 use crate::controller::transfer_backoff::TransferBackoff;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::dissemination::Dissemination;
-use crate::ports::Entropy;
 use crate::state_machines::group_number;
 
 /// How often the placement is checked.
@@ -43,8 +42,6 @@ pub struct ReplicaBalancer {
     pub view: Arc<ClusterView>,
     /// Tells when each node was heard last.
     pub dissemination: Arc<Dissemination>,
-    /// Where the ids of new replicas come from.
-    pub entropy: Arc<dyn Entropy>,
     /// How many replicas may move at once, and how soon.
     pub limits: PlacementLimits,
 }
@@ -173,7 +170,8 @@ impl ReplicaBalancer {
                 add_on,
                 remove,
             } => {
-                let add = add_on.map(|node| (ReplicaId(self.entropy.draw_nonzero_u64()), node));
+                let add =
+                    add_on.map(|node| (ReplicaId(self.view.entropy.draw_nonzero_u64()), node));
                 let add_on = add_on.map(|node| format!("{node:016x}"));
                 tracing::info!(%group, add_on, ?remove, "moving a replica");
                 let start = StartMove {

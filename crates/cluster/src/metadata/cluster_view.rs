@@ -8,9 +8,13 @@ use crate::clock::LogClock;
 use crate::encryption::data_keys::DataKeys;
 use crate::health::Conditions;
 use crate::limits::background::Background;
+use crate::limits::memory_budget::MemoryBudget;
+use crate::limits::refusals::Refusals;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::held_snapshots::HeldSnapshots;
+use crate::partition::{Expirations, Wakeups};
+use crate::ports::{Clock, CollectorSlot, Entropy};
 use crate::router::Router;
 
 /// Shared by the tasks of a node.
@@ -31,6 +35,20 @@ pub struct ClusterView {
     pub conditions: Arc<Conditions>,
     /// Shares background work between tenants.
     pub background: Background,
+    /// The machine's clocks.
+    pub clock: Arc<dyn Clock>,
+    /// The source of randomness.
+    pub entropy: Arc<dyn Entropy>,
+    /// Memory for all state machines.
+    pub memory: MemoryBudget,
+    /// Counts refused sends.
+    pub refusals: Refusals,
+    /// Counts expired messages.
+    pub expirations: Expirations,
+    /// Notified by the leaders of partitions.
+    pub wakeups: Wakeups,
+    /// Collects the samples of all processes.
+    pub collector: CollectorSlot,
     /// The snapshots that backups are reading.
     pub snapshots: HeldSnapshots,
 }

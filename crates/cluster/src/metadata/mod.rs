@@ -1,7 +1,6 @@
 //! This node's view of the metadata: its copy of the catalogue, its commands and reads, and what nodes tell
 //! each other.
 
-pub mod barrier_descriptors;
 pub mod catalogue;
 mod catalogue_change;
 pub mod catalogue_check;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use hikyaku_metadata::{JoinNode, JoinNodeError, Joined, NodeState};
 use tokio::sync::watch;
 
-use crate::metadata::catalogue::Catalogue;
+use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlPlane;
 
 /// The pause between two attempts to announce this node.
@@ -14,12 +14,12 @@ const ANNOUNCE_PAUSE: Duration = Duration::from_secs(1);
 
 /// Announces this node until the cluster has taken it in, and then waits until it is decommissioned.
 pub async fn announce(
-    control: Arc<ControlPlane>,
-    catalogue: Arc<Catalogue>,
+    view: Arc<ClusterView>,
     mut place: JoinNode,
     refusal: watch::Sender<Option<JoinNodeError>>,
 ) {
-    let mut joined = join(&control, &place).await;
+    let (control, catalogue) = (&view.control, &view.catalogue);
+    let mut joined = join(control, &place).await;
     if let Err(JoinNodeError::OtherCertificate(_)) = joined {
         // The certificate of a node that has moved must also name its old host, since the metadata know it by
         // that name. Its requests are refused otherwise.
@@ -28,7 +28,7 @@ pub async fn announce(
             .as_ref()
             .and_then(|cluster| cluster.node(place.node));
         place.certificate_name = known.and_then(|record| record.certificate_name.clone());
-        joined = join(&control, &place).await;
+        joined = join(control, &place).await;
     }
     match joined {
         Ok(joined) => tracing::info!(
@@ -49,7 +49,7 @@ pub async fn announce(
             Some(_) => {}
             // The metadata was rolled back to before this node joined.
             None => {
-                if let Err(error) = join(&control, &place).await {
+                if let Err(error) = join(control, &place).await {
                     refusal.send_replace(Some(error));
                     return;
                 }

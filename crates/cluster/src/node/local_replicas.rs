@@ -24,14 +24,11 @@ use crate::controller::redrive::supervise_redrives;
 use crate::controller::replica_balancer::ReplicaBalancer;
 use crate::controller::{Controller, NewCluster};
 use crate::formats::raiser::LevelRaiser;
-use crate::limits::memory_budget::MemoryBudget;
-use crate::limits::refusals::Refusals;
-use crate::metadata::barrier_descriptors::BarrierDescriptors;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::dissemination::Dissemination;
 use crate::node::settings::{NodeSettings, StartError};
-use crate::partition::{BusyQueue, Expirations, LeaderTask, LeaderTaskParts, Wakeups};
-use crate::ports::{ApplyObserver, Entropy};
+use crate::partition::{BusyQueue, LeaderTask, LeaderTaskParts};
+use crate::ports::ApplyObserver;
 use crate::router::leader_table::GroupRoute;
 use crate::state_machines::{
     METADATA_GROUP, MetadataMachine, PartitionMachine, group_number, group_with_number,
@@ -46,22 +43,12 @@ pub struct LocalReplicas {
     pub settings: NodeSettings,
     /// The replicas on this node's volume.
     pub raft: Arc<RaftNode>,
-    /// Where request ids come from.
-    pub entropy: Arc<dyn Entropy>,
     /// What it knows of the cluster.
     pub view: Arc<ClusterView>,
     /// What it tells the other nodes, and hears from them.
     pub dissemination: Arc<Dissemination>,
-    /// Memory for all state machines.
-    pub memory: MemoryBudget,
-    /// Counts refused sends.
-    pub refusals: Arc<Refusals>,
-    /// Counts expired messages.
-    pub expirations: Arc<Expirations>,
     /// Receives the queues that are too busy for their partition.
     pub busy: mpsc::Sender<BusyQueue>,
-    /// Notified by the leaders of partitions.
-    pub wakeups: Arc<Wakeups>,
     /// Observes what the partitions apply.
     pub observer: Option<Arc<dyn ApplyObserver>>,
     /// The open replicas. A damaged one is kept here without tasks.
@@ -374,15 +361,18 @@ impl LocalReplicas {
         let reconciler = Reconciler {
             group: group.clone(),
             view: Arc::clone(&self.view),
-            entropy: Arc::clone(&self.entropy),
         };
-        let (view, entropy) = (Arc::clone(&self.view), Arc::clone(&self.entropy));
-        let controller = (group.clone(), view, entropy, new_cluster);
+        let controller = Controller {
+            group: group.clone(),
+            view: Arc::clone(&self.view),
+            new_cluster,
+            deliveries: Arc::default(),
+            emptiness_checks: Arc::default(),
+        };
         let catalogue = (Arc::clone(&self.view.catalogue), group.clone());
         let balancer = ReplicaBalancer {
             view: Arc::clone(&self.view),
             dissemination: Arc::clone(&self.dissemination),
-            entropy: Arc::clone(&self.entropy),
             limits: self.settings.placement,
         };
         let raiser = LevelRaiser {
@@ -398,20 +388,7 @@ impl LocalReplicas {
             }),
             supervisor.spawn_restarting("reconciler", reconciler, Reconciler::run),
             supervisor.spawn_restarting("redrives", self.view.clone(), supervise_redrives),
-            supervisor.spawn_restarting(
-                "metadata_leader",
-                controller,
-                |(group, view, entropy, new_cluster)| {
-                    Controller::new(
-                        group,
-                        view.control.clone(),
-                        view.router.clone(),
-                        entropy,
-                        new_cluster,
-                    )
-                    .run()
-                },
-            ),
+            supervisor.spawn_restarting("metadata_leader", controller, Controller::run),
             supervisor.spawn_restarting("replica_balancer", balancer, ReplicaBalancer::run),
             supervisor.spawn_restarting("format_level", raiser, LevelRaiser::run),
         ])
@@ -440,15 +417,9 @@ impl LocalReplicas {
             group: group.clone(),
             raft: Arc::clone(&self.raft),
             clock: Arc::clone(route.clock()),
-            entropy: Arc::clone(&self.entropy),
-            descriptors: Arc::new(BarrierDescriptors(Arc::clone(&self.view.control))),
-            catalogue: Arc::clone(&self.view.catalogue),
+            view: Arc::clone(&self.view),
             limits: self.settings.limits,
-            memory: self.memory.clone(),
-            refusals: Arc::clone(&self.refusals),
-            expirations: Arc::clone(&self.expirations),
             busy: self.busy.clone(),
-            wakeups: Arc::clone(&self.wakeups),
         };
         let restart = (parts.clone(), Arc::clone(route));
         // The first is started here, so that the handle exists when this returns.

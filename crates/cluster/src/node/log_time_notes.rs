@@ -13,8 +13,7 @@ use hikyaku_raft::{DatedTime, GroupClock};
 use tokio::time::{Instant, sleep};
 
 use crate::clock::LogClock;
-use crate::metadata::control_plane::ControlPlane;
-use crate::router::Router;
+use crate::metadata::cluster_view::ClusterView;
 
 /// How often log time is noted.
 const INTERVAL: Duration = Duration::from_secs(60);
@@ -36,9 +35,8 @@ pub trait TimeNotes: Send + Sync + 'static {
 
 /// Notes the log time of all groups.
 pub(crate) struct TimeKeeper {
+    pub view: Arc<ClusterView>,
     pub(crate) notes: Arc<dyn TimeNotes>,
-    pub(crate) control: Arc<ControlPlane>,
-    pub(crate) router: Arc<Router>,
 }
 
 impl TimeKeeper {
@@ -94,11 +92,12 @@ impl TimeKeeper {
     /// The clock of each group, by the group's number.
     fn clocks(&self) -> impl Iterator<Item = (u64, &LogClock)> {
         let partitions = self
+            .view
             .router
             .routes()
             .iter()
             .map(|route| (route.group(), &**route.clock()));
-        let metadata = self.control.route();
+        let metadata = self.view.control.route();
         partitions.chain([(metadata.group(), &**metadata.clock())])
     }
 }

@@ -22,7 +22,7 @@ use std::time::Duration;
 use hikyaku_raft::{Peers, Process, until_tick};
 
 use crate::founding::MemberAddress;
-use crate::metadata::control_plane::ControlPlane;
+use crate::metadata::cluster_view::ClusterView;
 use crate::node::Node;
 
 /// How often the members are searched while no leader of the metadata is heard.
@@ -34,12 +34,7 @@ const ANSWER_LIMIT: Duration = Duration::from_secs(1);
 /// Searches for members at the configured addresses while no leader of the metadata is heard.
 #[derive(Clone)]
 pub struct AddressSearch {
-    /// This node.
-    pub node: u64,
-    /// The other nodes.
-    pub peers: Peers,
-    /// Tells whether a leader of the metadata is heard.
-    pub control: Arc<ControlPlane>,
+    pub view: Arc<ClusterView>,
     /// The configured addresses.
     pub contacts: Vec<String>,
 }
@@ -50,7 +45,7 @@ impl AddressSearch {
     pub async fn run(self) {
         let mut had_leader = false;
         loop {
-            let has_leader = self.control.has_leader();
+            let has_leader = self.view.control.has_leader();
             if had_leader && !has_leader {
                 tracing::warn!("lost contact with the metadata leader; this node is not ready");
             } else if has_leader && !had_leader {
@@ -71,16 +66,17 @@ impl AddressSearch {
     /// Takes the address of the member that answers there, and of those that it knows at other addresses than
     /// this node.
     async fn check_address(&self, contact: &str) {
-        let Some(found) = self.peers.member_at(contact, ANSWER_LIMIT).await else {
+        let Some(found) = self.view.peers.member_at(contact, ANSWER_LIMIT).await else {
             return;
         };
         self.meet(found.node, found.process, contact).await;
         for member in found.members {
-            let known = self.peers.address(member.node);
+            let known = self.view.peers.address(member.node);
             if member.node == found.node || known.as_ref() == Some(&member.address) {
                 continue;
             }
             let process = self
+                .view
                 .peers
                 .process_at(member.node, &member.address, ANSWER_LIMIT);
             if let Some(process) = process.await {
@@ -90,12 +86,12 @@ impl AddressSearch {
     }
 
     async fn meet(&self, node: u64, process: u64, address: &str) {
-        if node != self.node {
+        if node != self.view.node {
             let process = Process {
                 id: process,
                 address: address.to_owned(),
             };
-            self.peers.met(node, &process).await;
+            self.view.peers.met(node, &process).await;
         }
     }
 }

@@ -8,7 +8,6 @@ use hikyaku_raft::{MemoryPressure, RaftNode, until_tick};
 use tokio::time::Instant;
 
 use crate::health::ConditionKind;
-use crate::limits::memory_budget::MemoryBudget;
 use crate::metadata::cluster_view::ClusterView;
 
 /// How often the budget is checked. A follower overshoots it by what is sent meanwhile.
@@ -18,7 +17,8 @@ const INTERVAL: Duration = Duration::from_millis(200);
 const CLEAR_AFTER: Duration = Duration::from_secs(3);
 
 /// Runs until it is dropped.
-pub async fn monitor_memory(view: Arc<ClusterView>, raft: Arc<RaftNode>, memory: MemoryBudget) {
+pub async fn monitor_memory(view: Arc<ClusterView>, raft: Arc<RaftNode>) {
+    let memory = &view.memory;
     let mut clear_at = Instant::now();
     loop {
         let (used, budget) = (memory.total_bytes(), memory.budget_bytes());

@@ -33,11 +33,9 @@ use hikyaku_raft::{DiskSpace, RaftNode};
 use hikyaku_tasks::Task;
 use tokio::sync::watch;
 
-use crate::extension::CollectorSlot;
 use crate::health::Conditions;
 use crate::issuers::requests::Issuers;
 use crate::limits::body_memory::BodyMemory;
-use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::refusals::Refusals;
 use crate::limits::rejections::LimitRejections;
 use crate::limits::tenants::reports::DemandReports;
@@ -46,7 +44,7 @@ use crate::metadata::catalogue_check::TRUSTED_FOR;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
-use crate::partition::{Expirations, PartitionHandle, Wakeups};
+use crate::partition::PartitionHandle;
 use crate::ports::{Clock, Entropy};
 use crate::router::Router;
 use crate::router::stored_bytes::StoredBytes;
@@ -65,20 +63,13 @@ pub struct Node {
     catching_up: watch::Sender<Option<String>>,
     view: Arc<ClusterView>,
     dissemination: Arc<Dissemination>,
-    clock: Arc<dyn Clock>,
-    entropy: Arc<dyn Entropy>,
     issuers: Issuers,
     key_use: Arc<KeyUse>,
-    memory: MemoryBudget,
-    refusals: Arc<Refusals>,
-    expirations: Arc<Expirations>,
     settings_sync: Arc<SettingsSync>,
     stored_bytes: StoredBytes,
-    pub(crate) wakeups: Arc<Wakeups>,
     demand: Arc<DemandReports>,
     limit_rejections: LimitRejections,
     time_keeper: Option<Arc<TimeKeeper>>,
-    pub(crate) collector: Arc<CollectorSlot>,
     stop: watch::Sender<bool>,
     /// Returns undelivered messages to their queues, and finishes that after `stop`.
     returns: tokio::sync::Mutex<Task>,
@@ -179,17 +170,17 @@ impl Node {
 
     /// The machine's clocks.
     pub fn clock(&self) -> &dyn Clock {
-        &*self.clock
+        &*self.view.clock
     }
 
     /// The source of randomness.
     pub fn entropy(&self) -> &dyn Entropy {
-        &*self.entropy
+        &*self.view.entropy
     }
 
     /// Memory held by this node's state machines, in bytes, as last reported.
     pub fn state_bytes(&self) -> usize {
-        self.memory.total_bytes()
+        self.view.memory.total_bytes()
     }
 
     /// Memory that this node's state machines may hold before sends are refused, in bytes.
@@ -199,17 +190,17 @@ impl Node {
 
     /// Whether the sends of some tenant are throttled for the memory of this node's state machines.
     pub fn is_short_of_memory(&self) -> bool {
-        self.memory.is_throttling()
+        self.view.memory.is_throttling()
     }
 
     /// Counts the sends that this node refused.
     pub fn refusals(&self) -> &Refusals {
-        &self.refusals
+        &self.view.refusals
     }
 
     /// The messages that expired in partitions while this node led them, by reason.
     pub fn expired_messages(&self) -> [(&'static str, u64); 2] {
-        self.expirations.by_reason()
+        self.view.expirations.by_reason()
     }
 
     /// The space on this node's disk; `None` on a node that stores nothing.

@@ -13,7 +13,6 @@ use hikyaku_raft::NodeCalls;
 use tokio::time::Instant;
 
 use crate::consumer::Consumer;
-use crate::extension::CollectorSlot;
 use crate::formats::older_peers::{
     can_read, downgrade_delivery, reject_join, reject_option_tags, router_supports_queue,
 };
@@ -54,8 +53,6 @@ pub struct PeerRequestHandler {
     pub demand: Arc<DemandReports>,
     /// Fetches the keys of issuers.
     pub issuers: Arc<Fetcher>,
-    /// Collects the samples of all processes.
-    pub collector: Arc<CollectorSlot>,
 }
 
 impl PeerRequestHandler {
@@ -342,7 +339,7 @@ impl NodeCalls for PeerRequestHandler {
         &self,
         request: wire::SamplesRequest,
     ) -> BoxFuture<'_, wire::SamplesResponse> {
-        match self.collector.get().and_then(Weak::upgrade) {
+        match self.view.collector.get().and_then(Weak::upgrade) {
             Some(collector) => collector.record(request),
             None => Box::pin(async { Default::default() }),
         }
@@ -352,7 +349,7 @@ impl NodeCalls for PeerRequestHandler {
         &self,
         request: wire::TimeSeriesRequest,
     ) -> BoxFuture<'_, wire::TimeSeriesResponse> {
-        match self.collector.get().and_then(Weak::upgrade) {
+        match self.view.collector.get().and_then(Weak::upgrade) {
             Some(collector) => collector.read(request),
             None => Box::pin(async { Default::default() }),
         }

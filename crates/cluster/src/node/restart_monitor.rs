@@ -6,7 +6,6 @@ use std::time::Duration;
 
 use crate::health::ConditionKind;
 use crate::metadata::cluster_view::ClusterView;
-use crate::ports::Clock;
 
 /// Longer than its alert waits.
 const RAISED_FOR: Duration = Duration::from_secs(600);
@@ -15,12 +14,12 @@ const RAISED_FOR: Duration = Duration::from_secs(600);
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs until it is dropped. It has no timer while the condition is clear.
-pub async fn monitor_restarts(view: Arc<ClusterView>, clock: Arc<dyn Clock>) {
+pub async fn monitor_restarts(view: Arc<ClusterView>) {
     let mut restarts = view.peers.supervisor().watch_restarts();
     // By the task's name and number of restarts: when that number was first seen.
     let mut seen_at = BTreeMap::new();
     loop {
-        let (now, counts) = (clock.elapsed(), restarts.borrow_and_update().clone());
+        let (now, counts) = (view.clock.elapsed(), restarts.borrow_and_update().clone());
         let with_time = |count| (count, seen_at.get(&count).copied().unwrap_or(now));
         seen_at = counts.into_iter().map(with_time).collect();
         let recent = seen_at.iter().filter(|(_, at)| now < **at + RAISED_FOR);

@@ -9,10 +9,8 @@ use std::sync::Arc;
 use hikyaku_metadata::{Command, QueueRecord, SPREAD_MAX, WidenSpread};
 use tokio::sync::{Mutex, mpsc};
 
-use crate::metadata::catalogue::Catalogue;
-use crate::metadata::control_plane::ControlPlane;
+use crate::metadata::cluster_view::ClusterView;
 use crate::partition::{BUSY_WAITING, BusyQueue};
-use crate::router::Router;
 
 /// Reports that may wait. More are dropped.
 pub const BUSY_QUEUES_WAITING: usize = 64;
@@ -20,14 +18,9 @@ pub const BUSY_QUEUES_WAITING: usize = 64;
 /// Runs on every node that hosts partitions.
 #[derive(Clone)]
 pub struct SpreadScaler {
+    pub view: Arc<ClusterView>,
     /// The queues that are too busy for their partitions.
     pub reports: Arc<Mutex<mpsc::Receiver<BusyQueue>>>,
-    /// Executes the command that widens the spread.
-    pub control: Arc<ControlPlane>,
-    /// The queues.
-    pub catalogue: Arc<Catalogue>,
-    /// Asks the queue's other partitions.
-    pub router: Arc<Router>,
 }
 
 impl SpreadScaler {
@@ -40,9 +33,10 @@ impl SpreadScaler {
     }
 
     async fn consider(&self, busy: BusyQueue) {
-        let (Some(record), Some(cluster)) =
-            (self.catalogue.get(busy.queue), self.catalogue.cluster())
-        else {
+        let (Some(record), Some(cluster)) = (
+            self.view.catalogue.get(busy.queue),
+            self.view.catalogue.cluster(),
+        ) else {
             return;
         };
         // On a single node, more partitions bring no further disk or core, only smaller batches.
@@ -65,7 +59,7 @@ impl SpreadScaler {
         );
         let version = busy.version;
         let widen = Command::WidenSpread(WidenSpread { queue, version });
-        if let Err(error) = self.control.execute(widen).await {
+        if let Err(error) = self.view.control.execute(widen).await {
             tracing::warn!(?queue, %error, "failed to spread a queue over more partitions");
         }
     }
@@ -76,7 +70,7 @@ impl SpreadScaler {
         let descriptor = &record.descriptor;
         let mut waiting = 0;
         for partition in descriptor.visited() {
-            let counts = self.router.peek_counts(partition, descriptor.id).await;
+            let counts = self.view.router.peek_counts(partition, descriptor.id).await;
             waiting += counts.map_or(0, |counts| counts.visible);
         }
         waiting > BUSY_WAITING * descriptor.spread.len() as u64

@@ -113,6 +113,13 @@ impl Node {
                 Arc::clone(&parts.entropy),
             )),
             conditions: Arc::default(),
+            clock: parts.clock,
+            entropy: parts.entropy,
+            memory: MemoryBudget::new(settings.memory_bytes),
+            refusals: Default::default(),
+            expirations: Default::default(),
+            wakeups: Wakeups::new(settings.partitions),
+            collector: Default::default(),
         });
         let dissemination = Arc::new(Dissemination {
             view: Arc::clone(&view),
@@ -126,13 +133,8 @@ impl Node {
             heard: Mutex::default(),
             key_reports: Default::default(),
         });
-        let time_keeper = parts.time_notes.map(|notes| {
-            Arc::new(TimeKeeper {
-                notes,
-                control: Arc::clone(&control),
-                router: Arc::clone(&router),
-            })
-        });
+        let time_keeper = parts.time_notes.map(|notes| (notes, Arc::clone(&view)));
+        let time_keeper = time_keeper.map(|(notes, view)| Arc::new(TimeKeeper { view, notes }));
         if let Some(keeper) = &time_keeper {
             keeper.restore();
             tasks.push(supervisor.spawn_restarting(
@@ -149,10 +151,7 @@ impl Node {
         );
         let mut node = Self {
             returns: tokio::sync::Mutex::new(returns),
-            collector: Arc::default(),
-            memory: MemoryBudget::new(settings.memory_bytes),
             settings_sync: Arc::new(SettingsSync::new(settings.cooldown_ms)),
-            wakeups: Arc::new(Wakeups::new(settings.partitions)),
             settings,
             raft: parts.replicas,
             local_replicas: None,
@@ -163,11 +162,7 @@ impl Node {
             limit_rejections: LimitRejections::default(),
             view,
             dissemination,
-            clock: parts.clock,
-            entropy: parts.entropy,
             key_use: Arc::default(),
-            refusals: Arc::default(),
-            expirations: Arc::default(),
             stored_bytes: StoredBytes::default(),
             time_keeper,
             stop,
@@ -214,21 +209,15 @@ impl Node {
         let replicas = Arc::new(LocalReplicas {
             settings: self.settings.clone(),
             raft: Arc::clone(raft),
-            entropy: Arc::clone(&self.entropy),
             view: Arc::clone(view),
             dissemination: Arc::clone(dissemination),
-            memory: self.memory.clone(),
-            refusals: Arc::clone(&self.refusals),
-            expirations: Arc::clone(&self.expirations),
             busy,
-            wakeups: Arc::clone(&self.wakeups),
             observer,
             open: tokio::sync::Mutex::default(),
         });
         raft.answer(Arc::new(PeerRequestHandler {
             issuers: Arc::clone(&self.issuers.fetcher),
             demand: Arc::clone(&self.demand),
-            collector: Arc::clone(&self.collector),
             view: Arc::clone(view),
             dissemination: Arc::clone(dissemination),
         }));
@@ -245,7 +234,7 @@ impl Node {
             );
         }
         raft.start_maintenance();
-        let (both, memory) = ((Arc::clone(view), Arc::clone(raft)), self.memory.clone());
+        let both = (Arc::clone(view), Arc::clone(raft));
         let joins = (Arc::clone(dissemination), Arc::clone(raft));
         tasks.extend([
             // Interrupted while it opens or closes a replica, it would leave that half open.
@@ -264,8 +253,8 @@ impl Node {
             supervisor.spawn_restarting("full_disk", both.clone(), |(view, raft)| {
                 transfer_while_full(view, raft.watch_space())
             }),
-            supervisor.spawn_restarting("memory_monitor", both, move |(view, raft)| {
-                monitor_memory(view, raft, memory.clone())
+            supervisor.spawn_restarting("memory_monitor", both, |(view, raft)| {
+                monitor_memory(view, raft)
             }),
         ]);
         if let Some(place) = self.settings.announces.clone() {
@@ -273,17 +262,13 @@ impl Node {
             tasks.push(supervisor.spawn_restarting(
                 "announcement",
                 state,
-                |(view, place, refusal)| {
-                    announce(view.control.clone(), view.catalogue.clone(), place, refusal)
-                },
+                |(view, place, refusal)| announce(view, place, refusal),
             ));
         }
         if self.settings.grow_spreads {
             let scaler = SpreadScaler {
                 reports: Arc::new(tokio::sync::Mutex::new(busy_queues)),
-                control: Arc::clone(&view.control),
-                catalogue: Arc::clone(&view.catalogue),
-                router: Arc::clone(&view.router),
+                view: Arc::clone(view),
             };
             tasks.push(supervisor.spawn_restarting("spread_scaler", scaler, SpreadScaler::run));
         }
@@ -294,14 +279,12 @@ impl Node {
     fn spawn_common_tasks(&self) -> Vec<Task> {
         let (supervisor, view) = (self.supervisor(), &self.view);
         let search = AddressSearch {
-            node: self.settings.node,
-            peers: view.peers.clone(),
-            control: Arc::clone(&view.control),
+            view: Arc::clone(view),
             contacts: self.settings.contacts.clone(),
         };
         let key_use = (Arc::clone(&self.key_use), Arc::clone(&view.control));
         let settings = (Arc::clone(&self.settings_sync), Arc::clone(&view.control));
-        let restarts = monitor_restarts(Arc::clone(view), Arc::clone(&self.clock));
+        let restarts = monitor_restarts(Arc::clone(view));
         vec![
             supervisor.spawn_critical("restart_monitor", restarts),
             supervisor.spawn_restarting("catalogue_check", view.clone(), check_catalogue),

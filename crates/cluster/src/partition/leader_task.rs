@@ -26,7 +26,6 @@ use tokio::time::Instant;
 use super::busy_queues::{BusyQueue, SendRates};
 use super::call::{Call, SubmitError, own_call};
 use super::cancelled_receives::CancelledReceives;
-use super::expirations::Expirations;
 use super::handle::PartitionHandle;
 use super::holders::Holders;
 use super::long_polls::LongPolls;
@@ -37,12 +36,10 @@ use super::return_path::ToLeader;
 use super::timer_rounds::TimerRounds;
 use super::unconfirmed_deliveries::ReturnPath;
 use super::waiting_calls::WaitingCalls;
-use super::wakeups::Wakeups;
 use crate::clock::{HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LogClock};
-use crate::limits::memory_budget::{MemoryBudget, MemoryShare};
-use crate::limits::refusals::Refusals;
-use crate::metadata::catalogue::Catalogue;
-use crate::ports::Entropy;
+use crate::limits::memory_budget::MemoryShare;
+use crate::metadata::cluster_view::ClusterView;
+use crate::metadata::control_plane::ControlUnavailable;
 use crate::router::leader_table::GroupRoute;
 use crate::state_machines::PartitionMachine;
 
@@ -79,24 +76,8 @@ impl Default for PartitionLimits {
     }
 }
 
-/// Gives a leader the descriptors that its partition lacks. They come from the metadata leader, behind a read
-/// barrier.
-pub trait DescriptorSource: Send + Sync + 'static {
-    /// The newest descriptor; that of a deleted queue as long as it is remembered. `Ok(None)`: there is no
-    /// such queue. `Err`: the metadata leader is unreachable now.
-    fn descriptor(
-        &self,
-        queue: QueueId,
-    ) -> BoxFuture<'static, Result<Option<Descriptor>, MetadataUnreachable>>;
-}
-
-/// The metadata leader did not answer.
-#[derive(Debug, thiserror::Error)]
-#[error("the metadata leader is unreachable")]
-pub struct MetadataUnreachable;
-
 type Proposal = BoxFuture<'static, (Result<Applied<Vec<Outcome>>, ProposeError>, Vec<Call>)>;
-type Fetch = BoxFuture<'static, (QueueId, Result<Option<Descriptor>, MetadataUnreachable>)>;
+type Fetch = BoxFuture<'static, (QueueId, Result<Option<Descriptor>, ControlUnavailable>)>;
 
 /// The state of the task. [`LeaderTask::new`] makes it.
 pub struct LeaderTask {
@@ -104,13 +85,9 @@ pub struct LeaderTask {
     group: Group<PartitionMachine>,
     raft: Arc<RaftNode>,
     clock: Arc<LogClock>,
-    entropy: Arc<dyn Entropy>,
-    descriptors: Arc<dyn DescriptorSource>,
-    catalogue: Arc<Catalogue>,
     limits: PartitionLimits,
     memory: MemoryShare,
-    refusals: Arc<Refusals>,
-    expirations: Arc<Expirations>,
+    view: Arc<ClusterView>,
     return_path: Arc<dyn ReturnPath>,
     calls: mpsc::Receiver<Call>,
     leadership: watch::Receiver<Leadership>,
@@ -137,7 +114,6 @@ pub struct LeaderTask {
     message_rates: RateCounter,
     crowded: Arc<AtomicBool>,
     busy: mpsc::Sender<BusyQueue>,
-    wakeups: Arc<Wakeups>,
     timers: TimerRounds,
     last_housekeeping: Instant,
     housekeeping_at: Instant,
@@ -160,24 +136,12 @@ pub struct LeaderTaskParts {
     pub raft: Arc<RaftNode>,
     /// The partition's log time.
     pub clock: Arc<LogClock>,
-    /// Where the ids of the leader's own commands come from.
-    pub entropy: Arc<dyn Entropy>,
-    /// Where descriptors come from.
-    pub descriptors: Arc<dyn DescriptorSource>,
-    /// Tells which formats may be written.
-    pub catalogue: Arc<Catalogue>,
     /// The limits.
     pub limits: PartitionLimits,
-    /// What the machine may take of the node's memory.
-    pub memory: MemoryBudget,
-    /// Where refused sends are counted.
-    pub refusals: Arc<Refusals>,
-    /// Where expired messages are counted.
-    pub expirations: Arc<Expirations>,
+    /// What the tasks of the node share.
+    pub view: Arc<ClusterView>,
     /// Receives the queues that are too busy for the partition.
     pub busy: mpsc::Sender<BusyQueue>,
-    /// Wakes the background work of the partition.
-    pub wakeups: Arc<Wakeups>,
 }
 
 impl LeaderTask {
@@ -186,8 +150,8 @@ impl LeaderTask {
         let (sender, calls) = mpsc::channel(parts.limits.calls);
         let return_path = Arc::new(ToLeader {
             calls: sender.downgrade(),
+            entropy: Arc::clone(&parts.view.entropy),
             clock: Arc::clone(&parts.clock),
-            entropy: Arc::clone(&parts.entropy),
         });
         let message_rates = RateCounter::default();
         let holders = Arc::new(Holders::default());
@@ -209,13 +173,9 @@ impl LeaderTask {
             group: parts.group,
             raft: parts.raft,
             clock: parts.clock,
-            entropy: parts.entropy,
-            descriptors: parts.descriptors,
-            catalogue: parts.catalogue,
             limits: parts.limits,
-            memory: parts.memory.share(),
-            refusals: parts.refusals,
-            expirations: parts.expirations,
+            memory: parts.view.memory.share(),
+            view: parts.view,
             return_path,
             calls,
             serving: false,
@@ -236,7 +196,6 @@ impl LeaderTask {
             message_rates,
             crowded,
             busy: parts.busy,
-            wakeups: parts.wakeups,
             timers: TimerRounds::default(),
             last_housekeeping: Instant::now(),
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
@@ -324,7 +283,7 @@ impl LeaderTask {
             self.holders.clear();
             self.lead_by = None;
             self.serving = true;
-            self.wakeups.elected.notify_one();
+            self.view.wakeups.elected.notify_one();
             self.wake_relay_if_needed();
             tracing::info!(
                 partition = self.partition.0,
@@ -340,10 +299,10 @@ impl LeaderTask {
             .group
             .with_machine(|machine| (!machine.0.outboxes().is_empty(), machine.0.is_replaying()));
         if self.serving && has_items {
-            self.wakeups.outboxes(self.partition).notify_one();
+            self.view.wakeups.outboxes(self.partition).notify_one();
         }
         if self.serving && is_replaying {
-            self.wakeups.replays.notify_one();
+            self.view.wakeups.replays.notify_one();
         }
     }
 
@@ -423,7 +382,7 @@ impl LeaderTask {
 
     fn own_command(&self, queue: QueueId, operation: Operation) -> Command {
         Command {
-            request_id: RequestId(self.entropy.draw_u128()),
+            request_id: RequestId(self.view.entropy.draw_u128()),
             not_after: self.now_ms() + OWN_BUDGET_MS,
             queue,
             descriptor_version: 0,

@@ -45,9 +45,7 @@ pub use expirations::Expirations;
 pub use handle::up_to;
 pub use handle::{Delivered, NoRoom, PartitionHandle};
 pub use largest_groups::LargestGroups;
-pub use leader_task::{
-    DescriptorSource, LeaderTask, LeaderTaskParts, MetadataUnreachable, PartitionLimits,
-};
+pub use leader_task::{LeaderTask, LeaderTaskParts, PartitionLimits};
 pub use message_rates::MessageRates;
 pub use peek::{PeekedMessage, PeekedMessages};
 pub use rule_targets::rule_target_id;

@@ -13,10 +13,10 @@ use tokio::time::Instant;
 
 use super::journals::finalized;
 use super::three_nodes::{cluster, disks};
-use super::waits::until;
 use super::{records, start};
+use hikyaku_test_support::wait::until;
 
-fn trail(log: &Records, tenant: &str, action: &str) -> AuditTrail {
+fn trail(log: &Arc<Records>, tenant: &str, action: &str) -> AuditTrail {
     let actor = AuditActor {
         tenant: Some(tenant.to_owned()),
         ..AuditActor::default()
@@ -24,10 +24,10 @@ fn trail(log: &Records, tenant: &str, action: &str) -> AuditTrail {
     AuditTrail::new(log, AuditRecord::new(actor, action))
 }
 
-async fn run(log: &Records, tenant: &str, action: &str, outcome: &str) {
+async fn run(log: &Arc<Records>, tenant: &str, action: &str, outcome: &str) {
     let mut trail = trail(log, tenant, action);
-    trail.begin(log, AuditRule::Buffered).await.expect("begun");
-    trail.finish(log, outcome).await;
+    trail.begin(AuditRule::Buffered).await.expect("begun");
+    trail.finish(outcome).await;
 }
 
 /// The actions and outcomes of a tenant, read in pages of `limit`.
@@ -56,9 +56,9 @@ async fn concurrent_requests_are_listed_once_each_with_their_outcomes() {
     finalized(&node).await;
     let log = records(&node);
     let mut interrupted = trail(&log, "a", "first");
-    let begun = interrupted.begin(&log, AuditRule::Stored).await;
+    let begun = interrupted.begin(AuditRule::Stored).await;
     begun.expect("stored");
-    interrupted.abandon(&log);
+    drop(interrupted);
     let actions: Vec<String> = (0..20).map(|number| number.to_string()).collect();
     join_all(actions.iter().map(|it| run(&log, "a", it, AUDIT_OK))).await;
     run(&log, "b", "other", AUDIT_OK).await;
@@ -76,7 +76,7 @@ async fn a_flood_of_rejections_hides_no_change_and_no_other_tenant() {
     finalized(&node).await;
     let log = records(&node);
     for _ in 0..400 {
-        trail(&log, "a", "denied").finish_now(&log, "AccessDenied");
+        trail(&log, "a", "denied").finish_now("AccessDenied");
         run(&log, "a", "rejected", "OverLimit").await;
     }
     run(&log, "a", "change", AUDIT_OK).await;
@@ -102,9 +102,9 @@ async fn without_a_quorum_only_requests_that_grant_access_are_rejected() {
     nodes[2].stop().await;
 
     let mut grant = trail(log, "a", "grant");
-    let begun = grant.begin(log, AuditRule::Stored).await;
+    let begun = grant.begin(AuditRule::Stored).await;
     assert_eq!(begun, Err(AuditUnavailable));
-    grant.finish(log, "Unavailable").await;
+    grant.finish("Unavailable").await;
     let began = Instant::now();
     run(log, "a", "during", AUDIT_OK).await;
     assert_eq!(began.elapsed(), Duration::ZERO);

@@ -13,8 +13,8 @@ use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::{sleep, timeout};
 
 use super::three_nodes::disks;
-use super::waits::until;
 use super::{message, queue, send};
+use hikyaku_test_support::wait::until;
 
 const ROUTER: u64 = 9;
 
@@ -61,9 +61,9 @@ async fn completes_with_the_failover(read: impl AsyncFn(&Arc<Node>)) {
         send(router, &orders, vec![message(7)]).await;
         let log = &records(router);
         let mut trail = AuditTrail::new(log, AuditRecord::new(AuditActor::default(), "Test"));
-        let begun = trail.begin(log, AuditRule::Buffered).await;
+        let begun = trail.begin(AuditRule::Buffered).await;
         begun.expect("begun");
-        trail.finish(log, "ok").await;
+        trail.finish("ok").await;
         sleep(Duration::from_secs(3)).await;
 
         isolate(&wires, lost);

@@ -58,7 +58,7 @@ use hikyaku_queue::{MessageId, Operation, Reply, RequestId, Sent};
 use hikyaku_records::Records;
 use hikyaku_storage::{CrashKind, SimDisk};
 use hikyaku_test_node::NodeBuilder;
-use hikyaku_test_support::wait as waits;
+use hikyaku_test_support::wait::until;
 use hikyaku_test_support::wait::{Wait, retry};
 
 use crate::support::{
@@ -77,7 +77,7 @@ fn records(node: &Arc<Node>) -> Arc<Records> {
 /// Starts a node, and waits until it is ready.
 async fn start_ready(builder: NodeBuilder) -> Arc<Node> {
     let node = builder.start().await;
-    waits::until("the node is ready", || node.is_ready()).await;
+    until("the node is ready", || node.is_ready()).await;
     node
 }
 

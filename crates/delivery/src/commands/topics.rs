@@ -9,8 +9,7 @@ use futures_util::future::join_all;
 use hikyaku_cluster::extension::{QueueSet, Request, unexpected};
 use hikyaku_cluster::{AllQueueNumbers, CallError, ControlError, ControlUnavailable};
 use hikyaku_metadata::{
-    AddCertificate, Attributes, CreateTopic, Feature, QueueRecord, TenantId, TopicError,
-    TypedCommand, UpdateTopic,
+    Attributes, CreateTopic, Feature, QueueRecord, TenantId, TopicError, TypedCommand, UpdateTopic,
 };
 use hikyaku_queue::{
     Failure, Operation, PartitionId, Publish, QueueId, Reply, Report, Sent, SubscriptionId,
@@ -101,14 +100,6 @@ impl Delivery {
     ) -> Result<(), ControlError<TopicError>> {
         let version = self.node.execute(command).await?;
         Ok(self.node.control().wait_delivered(topic, version).await?)
-    }
-
-    /// Stores a signing certificate. Only a cluster with topics can.
-    pub async fn add_certificate(
-        &self,
-        add: AddCertificate,
-    ) -> Result<(), ControlError<TopicError>> {
-        self.node.execute(add).await
     }
 
     /// Stores messages for their subscribers, all or none. With `awaits_delivery`, on the partition's leader, it then waits

@@ -64,14 +64,14 @@ struct Resolver<'a> {
 impl Batch {
     /// Takes ticks while the command and their tenant have room. One that cannot fire is postponed, so that it blocks no other.
     pub async fn of(
-        node: &Node,
         delivery: &Delivery,
         source: &QueueRecord,
         page: &DuePage,
     ) -> Result<Self, Stall> {
+        let node = &*delivery.node;
         let mut resolver = Resolver {
             node,
-            routing: Routing::new(node, delivery, source),
+            routing: Routing::new(delivery, source),
             is_current: None,
         };
         let mut batch = Self::default();

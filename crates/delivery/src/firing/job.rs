@@ -92,7 +92,7 @@ impl TickJob {
         // It may have changed during the wait for the turn.
         let source = self.current_source().ok_or(Stall::Outdated)?;
         let page = delivery.read_due(&source, self.partition, count).await?;
-        let batch = Batch::of(node, delivery, &source, &page).await?;
+        let batch = Batch::of(delivery, &source, &page).await?;
         let emit = Emit {
             events: batch.events,
             backlog_max: self.delivery.config.backlog_messages,

@@ -17,15 +17,14 @@ const TIMESTAMP_TOLERANCE_MS: u64 = 1_000;
 /// The step for a page. It fails the replay if the destination is missing even in the current metadata; `None` if that
 /// cannot be read now.
 pub(super) async fn step(
-    node: &Node,
     delivery: &Delivery,
     parties: &Parties,
     page: HistoryPage,
 ) -> Option<ReplayStep> {
-    let mut items = find(node, delivery, parties, &page, false).await;
+    let mut items = find(delivery, parties, &page, false).await;
     if items.is_none() {
-        node.control().barrier().await.ok()?;
-        items = find(node, delivery, parties, &page, true).await;
+        delivery.node.control().barrier().await.ok()?;
+        items = find(delivery, parties, &page, true).await;
     }
     Some(ReplayStep {
         has_failed: items.is_none(),
@@ -35,15 +34,14 @@ pub(super) async fn step(
 }
 
 async fn find(
-    node: &Node,
     delivery: &Delivery,
     parties: &Parties,
     page: &HistoryPage,
     is_current: bool,
 ) -> Option<Vec<ReplayItem>> {
     match page.order.target {
-        Some(target) => for_queue(node, target, page),
-        None => for_subscription(node, delivery, parties, page, is_current).await,
+        Some(target) => for_queue(&delivery.node, target, page),
+        None => for_subscription(delivery, parties, page, is_current).await,
     }
 }
 
@@ -91,12 +89,12 @@ fn for_queue(node: &Node, queue: QueueId, page: &HistoryPage) -> Option<Vec<Repl
 
 /// Matches each message as a publish does. `is_current`: whether the catalogue was just read behind a barrier.
 async fn for_subscription(
-    node: &Node,
     delivery: &Delivery,
     parties: &Parties,
     page: &HistoryPage,
     is_current: bool,
 ) -> Option<Vec<ReplayItem>> {
+    let node = &*delivery.node;
     let (slots, tenant) = (&delivery.filter_slots, parties.requester);
     let parse = || {
         delivery

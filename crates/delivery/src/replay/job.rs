@@ -104,7 +104,7 @@ impl ReplayJob {
             return held("a message or its encryption key cannot be read");
         }
         let order = page.order;
-        let Some(step) = items::step(node, delivery, &parties, page).await else {
+        let Some(step) = items::step(delivery, &parties, page).await else {
             return Some(Step::Stalled(None));
         };
         let copies = step.items.len() as u32;

@@ -64,9 +64,9 @@ pub enum RoutingError {
 
 impl<'a> Routing<'a> {
     /// For a bus or a schedule group.
-    pub fn new(node: &'a Node, delivery: &'a Delivery, source: &'a QueueRecord) -> Self {
+    pub fn new(delivery: &'a Delivery, source: &'a QueueRecord) -> Self {
         Self {
-            node,
+            node: &delivery.node,
             delivery,
             source,
             turn: None,

@@ -96,11 +96,8 @@ impl Resolution<'_> {
         topic_arn: &str,
         message: &Message<'_>,
     ) -> Result<FanOut, RoutingError> {
-        let (node, delivery, tenant) = (
-            self.routing.node,
-            self.routing.delivery,
-            self.routing.source.tenant,
-        );
+        let (node, delivery) = (self.routing.node, self.routing.delivery);
+        let tenant = self.routing.source.tenant;
         let (subscriptions, messages) = (&plan.subscriptions, [message]);
         if self
             .spend(plan.filter_tests(&messages) + subscriptions.len() as u64 * TESTS_PER_ROUTE)?
@@ -114,7 +111,7 @@ impl Resolution<'_> {
             ));
         }
         self.routing.give_up_turn();
-        Ok(FanOut::in_slots(node, delivery, tenant, subscriptions, topic_arn, &messages).await)
+        Ok(FanOut::in_slots(delivery, tenant, subscriptions, topic_arn, &messages).await)
     }
 
     async fn sign(
@@ -123,11 +120,8 @@ impl Resolution<'_> {
         plan: &Plan,
         fan_out: &FanOut,
     ) -> Result<(), RoutingError> {
-        let (node, delivery, tenant) = (
-            self.routing.node,
-            self.routing.delivery,
-            self.routing.source.tenant,
-        );
+        let (node, delivery) = (self.routing.node, self.routing.delivery);
+        let tenant = self.routing.source.tenant;
         let signer = delivery
             .signer(self.origin.base_url, plan.signs_with_sha256)
             .await;

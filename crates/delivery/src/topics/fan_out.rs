@@ -56,13 +56,13 @@ impl FanOut {
 
     /// Like [`Self::new`], in a tenant's share of the filter slots.
     pub async fn in_slots(
-        node: &Node,
         delivery: &Delivery,
         tenant: TenantId,
         subscriptions: &[Planned],
         topic_arn: &str,
         messages: &[&Message<'_>],
     ) -> Self {
+        let node = &*delivery.node;
         let mut matcher = Matcher::new(node, &delivery.queues, topic_arn, messages);
         let step = |index: usize| matcher.subscriber(&subscriptions[index]);
         let slots = &delivery.filter_slots;

@@ -150,7 +150,9 @@ impl Delivery {
         uses_sha256: bool,
     ) -> Result<EnvelopeSigner, AwsError> {
         let base_url = self.config.certificate_url.as_deref().unwrap_or(base_url);
-        self.signing_keys.signer(self, base_url, uses_sha256).await
+        self.signing_keys
+            .signer(&self.node, base_url, uses_sha256)
+            .await
     }
 
     /// The tenants whose HTTP subscriptions hold a part of the budget, or wait for one.

@@ -6,12 +6,12 @@
 use std::sync::Arc;
 
 use hikyaku_aws::error::AwsError;
+use hikyaku_cluster::Node;
 use hikyaku_metadata::{AddCertificate, CertificateRecord};
 use hikyaku_sns::envelope::{Signature, Signer, certificate_url};
 use tokio::sync::Mutex;
 
 use super::signing_key::SigningKey;
-use crate::Delivery;
 use crate::ports::{EnvelopeKey, Ports};
 
 const DAY_MS: u64 = 86_400_000;
@@ -50,11 +50,11 @@ impl SigningKeys {
     /// A signer whose certificate can be fetched from `base_url`.
     pub async fn signer(
         &self,
-        delivery: &Delivery,
+        node: &Node,
         base_url: &str,
         uses_sha256: bool,
     ) -> Result<EnvelopeSigner, AwsError> {
-        let key = self.current(delivery).await?;
+        let key = self.current(node).await?;
         Ok(EnvelopeSigner {
             certificate_url: certificate_url(base_url, &key.id),
             key,
@@ -62,8 +62,7 @@ impl SigningKeys {
         })
     }
 
-    async fn current(&self, delivery: &Delivery) -> Result<Arc<Key>, AwsError> {
-        let node = delivery.node();
+    async fn current(&self, node: &Node) -> Result<Arc<Key>, AwsError> {
         let mut current = Arc::clone(&self.current).lock_owned().await;
         let now_ms = node.clock().wall_ms();
         // A certificate starts a day early, for verifiers whose clocks are behind.
@@ -108,7 +107,7 @@ impl SigningKeys {
                 expires_at_ms: key.created_at_ms + 2 * KEY_LIFE_MS,
                 revision: 0,
             };
-            let added = delivery.add_certificate(AddCertificate { record }).await;
+            let added = node.execute(AddCertificate { record }).await;
             added.map_err(|_| AwsError::service_unavailable())?;
         }
         drop(current);

@@ -59,9 +59,7 @@ pub(super) async fn test(request: TestEvent, call: &Operator<'_>) -> Result<Test
     let (_, Some(bus)) = find(call, &request.name).await? else {
         return Ok(TestedEvent::default());
     };
-    let previews = Routing::new(call.node, call.delivery, &bus)
-        .preview(&json)
-        .await;
+    let previews = Routing::new(call.delivery, &bus).preview(&json).await;
     let previews = previews.map_err(|error| match error {
         RoutingError::Unavailable => SqsError::service_unavailable(),
         RoutingError::Unreadable => unreadable(),

@@ -27,3 +27,11 @@ pub fn certificate_name(address: &str) -> Option<&str> {
         .and_then(|host| host.strip_suffix(']'));
     Some(unbracketed.unwrap_or(host))
 }
+
+/// A node showed another's certificate.
+#[derive(Debug, thiserror::Error)]
+#[error("the certificate is not valid for {name}, the name of node {node:016x}")]
+pub struct WrongCertificate {
+    pub(super) node: u64,
+    pub(super) name: String,
+}

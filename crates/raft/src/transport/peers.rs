@@ -18,7 +18,7 @@ use tonic::service::interceptor::InterceptedService;
 use tonic::transport::Channel;
 use tonic::{Request, Status};
 
-use super::certificate::PeerCertificate;
+use super::certificate::{PeerCertificate, WrongCertificate};
 use super::connection::{
     ConnectError, Destination, HeadWriter, PeerChannel, PeerStream, StreamKind,
 };
@@ -70,51 +70,45 @@ struct Shared {
     message_bytes_max: AtomicUsize,
 }
 
-/// Peers, for those that end with them.
-#[derive(Clone)]
-struct WeakPeers(Weak<Shared>);
-
-impl WeakPeers {
-    fn upgrade(&self) -> Option<Peers> {
-        self.0.upgrade().map(Peers)
-    }
-}
-
 /// One of the peers, as the streams to it see it. They do not keep the others alive.
 struct OnePeer {
-    peers: WeakPeers,
+    peers: Weak<Shared>,
     node: u64,
 }
 
 impl Destination for OnePeer {
     fn open(&self, kind: StreamKind) -> BoxFuture<'_, Result<PeerStream, ConnectError>> {
         Box::pin(async move {
-            let peers = self.peers.upgrade();
+            let peers = self.peers.upgrade().map(Peers);
             let peers = peers.ok_or(ConnectError::Unknown(self.node))?;
             peers.open(self.node, kind).await
         })
     }
 
     fn latency(&self) -> Latency {
-        let latency = self.peers.upgrade().map(|peers| peers.latency(self.node));
+        let latency = self
+            .peers
+            .upgrade()
+            .map(Peers)
+            .map(|peers| peers.latency(self.node));
         latency.unwrap_or_default()
     }
 
     fn reached(&self) {
-        if let Some(peers) = self.peers.upgrade() {
+        if let Some(peers) = self.peers.upgrade().map(Peers) {
             peers.set_reached(self.node);
         }
     }
 
     fn removal(&self) -> BoxFuture<'static, ()> {
-        match self.peers.upgrade() {
+        match self.peers.upgrade().map(Peers) {
             Some(peers) => Box::pin(peers.removal(self.node)),
             None => Box::pin(std::future::ready(())),
         }
     }
 
     fn set_memory_pressure(&self, pressure: MemoryPressure) {
-        if let Some(peers) = self.peers.upgrade()
+        if let Some(peers) = self.peers.upgrade().map(Peers)
             && let Some(peer) = peers.lock().get_mut(&self.node)
         {
             peer.memory_pressure = pressure;
@@ -122,7 +116,7 @@ impl Destination for OnePeer {
     }
 
     fn has_space(&self, space: Option<DiskSpace>) {
-        if let Some(peers) = self.peers.upgrade() {
+        if let Some(peers) = self.peers.upgrade().map(Peers) {
             peers.set_space(self.node, space);
         }
     }
@@ -150,14 +144,6 @@ struct Peer {
     forward: Option<RequestStream>,
     /// Dropped with the peer, which ends the streams to it.
     known: watch::Sender<()>,
-}
-
-/// A node showed another's certificate.
-#[derive(Debug, thiserror::Error)]
-#[error("the certificate is not valid for {name}, the name of node {node:016x}")]
-pub struct WrongCertificate {
-    node: u64,
-    name: String,
 }
 
 impl Peers {
@@ -453,8 +439,8 @@ impl Peers {
         self.0.forwarded.read()
     }
 
-    fn downgrade(&self) -> WeakPeers {
-        WeakPeers(Arc::downgrade(&self.0))
+    fn downgrade(&self) -> Weak<Shared> {
+        Arc::downgrade(&self.0)
     }
 
     /// A node, for a stream to it.
@@ -539,7 +525,7 @@ impl Peers {
             let (peers, progress) = (peers.clone(), progress.clone());
             Box::pin(async move {
                 let gone = || io::Error::from(io::ErrorKind::NotConnected);
-                let peers = peers.upgrade().ok_or_else(gone)?;
+                let peers = peers.upgrade().map(Peers).ok_or_else(gone)?;
                 let stream = peers.dial(node, true).await?;
                 Ok(TokioIo::new(stream.recording(progress)))
             })

@@ -1,5 +1,6 @@
 //! The audit record of a request in progress: its intent before it acts, and its outcome afterwards.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::time::Instant;
@@ -37,11 +38,11 @@ pub enum AuditRule {
 #[error("the audit log is unavailable, so the request was not run")]
 pub struct AuditUnavailable;
 
-/// The record of a request in progress. Call [`Self::abandon`] if the request is cancelled.
-#[derive(Debug)]
+/// The record of a request in progress. If it is dropped unfinished, the outcome stays unknown.
 pub struct AuditTrail {
     /// The record so far.
     pub record: AuditRecord,
+    records: Arc<Records>,
     stage: Stage,
 }
 
@@ -60,7 +61,7 @@ enum Stage {
 
 impl AuditTrail {
     /// Starts the trail of a request that begins now.
-    pub fn new(records: &Records, record: AuditRecord) -> Self {
+    pub fn new(records: &Arc<Records>, record: AuditRecord) -> Self {
         let record = AuditRecord {
             id: format!("{:032x}", records.node.entropy().draw_u128()),
             time_ms: records.node.clock().wall_ms(),
@@ -69,20 +70,17 @@ impl AuditTrail {
         };
         Self {
             record,
+            records: Arc::clone(records),
             stage: Stage::Checking,
         }
     }
 
     /// Records the intent. The request may act once this has succeeded. A second call does nothing.
-    pub async fn begin(
-        &mut self,
-        records: &Records,
-        rule: AuditRule,
-    ) -> Result<(), AuditUnavailable> {
+    pub async fn begin(&mut self, rule: AuditRule) -> Result<(), AuditUnavailable> {
         if self.stage != Stage::Checking {
             return Ok(());
         }
-        let (buffer, key) = (&records.audit_buffer, (self.account(), true));
+        let (buffer, key) = (&self.records.audit_buffer, (self.account(), true));
         // The intents of a caller whose requests keep being rejected would bypass the rate limit.
         if rule != AuditRule::Stored && buffer.lock().rejections.is_exhausted(&key, Instant::now())
         {
@@ -90,14 +88,14 @@ impl AuditTrail {
             return Ok(());
         }
         let Some(ticket) = buffer.add(&key.0, self.record.encode(), None) else {
-            if rule != AuditRule::Always && records.has_audit_log() {
+            if rule != AuditRule::Always && self.records.has_audit_log() {
                 return Err(AuditUnavailable);
             }
             self.stage = Stage::Unrecorded;
             return Ok(());
         };
         self.stage = Stage::Buffered(ticket);
-        if !records.has_audit_log() {
+        if !self.records.has_audit_log() {
             return Ok(());
         }
         let limit = match rule {
@@ -116,28 +114,21 @@ impl AuditTrail {
 
     /// Records the outcome, [`AUDIT_OK`] or an error code, and waits until it is stored unless the journal stalls. A
     /// second call does nothing.
-    pub async fn finish(&mut self, records: &Records, outcome: &str) {
-        let buffer = &records.audit_buffer;
-        if let Some(ticket) = self.add_outcome(records, outcome)
-            && records.has_audit_log()
+    pub async fn finish(&mut self, outcome: &str) {
+        if let Some(ticket) = self.add_outcome(outcome)
+            && self.records.has_audit_log()
         {
+            let buffer = &self.records.audit_buffer;
             buffer.wait_stored(ticket, buffer.patience()).await;
         }
     }
 
     /// Like [`Self::finish`], without waiting.
-    pub fn finish_now(&mut self, records: &Records, outcome: &str) {
-        self.add_outcome(records, outcome);
+    pub fn finish_now(&mut self, outcome: &str) {
+        self.add_outcome(outcome);
     }
 
-    /// Ends the trail of a cancelled request, whose outcome stays unknown.
-    pub fn abandon(&mut self, records: &Records) {
-        if std::mem::replace(&mut self.stage, Stage::Finished) == Stage::Unrecorded {
-            self.add(records, None);
-        }
-    }
-
-    fn add_outcome(&mut self, records: &Records, outcome: &str) -> Option<Ticket> {
+    fn add_outcome(&mut self, outcome: &str) -> Option<Ticket> {
         let stage = std::mem::replace(&mut self.stage, Stage::Finished);
         if stage == Stage::Finished {
             return None;
@@ -149,7 +140,7 @@ impl AuditTrail {
         if is_rejected {
             let (key, now) = ((self.account(), has_begun), Instant::now());
             let bytes = self.record.encode().len();
-            let mut state = records.audit_buffer.lock();
+            let mut state = self.records.audit_buffer.lock();
             // An intent that was recorded always gets its outcome.
             let has_intent = matches!(stage, Stage::Buffered(_) | Stage::Stored);
             if !has_intent && state.rejections.is_exhausted(&key, now) {
@@ -159,17 +150,15 @@ impl AuditTrail {
             state.rejections.charge(key, bytes, now);
         }
         match stage {
-            Stage::Buffered(intent) => self.add(records, Some(intent)),
-            Stage::Checking | Stage::Unrecorded | Stage::Stored | Stage::Finished => {
-                self.add(records, None)
-            }
+            Stage::Buffered(intent) => self.add(Some(intent)),
+            Stage::Checking | Stage::Unrecorded | Stage::Stored | Stage::Finished => self.add(None),
         }
     }
 
-    fn add(&self, records: &Records, replaced: Option<Ticket>) -> Option<Ticket> {
-        let buffer = &records.audit_buffer;
+    fn add(&self, replaced: Option<Ticket>) -> Option<Ticket> {
+        let buffer = &self.records.audit_buffer;
         let ticket = buffer.add(&self.account(), self.record.encode(), replaced);
-        if ticket.is_none() && records.has_audit_log() {
+        if ticket.is_none() && self.records.has_audit_log() {
             buffer.lock().stats.dropped_buffer_full += 1;
         }
         ticket
@@ -177,5 +166,13 @@ impl AuditTrail {
 
     fn account(&self) -> Account {
         Account::of(&self.record.actor)
+    }
+}
+
+impl Drop for AuditTrail {
+    fn drop(&mut self) {
+        if self.stage == Stage::Unrecorded {
+            self.add(None);
+        }
     }
 }

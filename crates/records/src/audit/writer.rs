@@ -3,11 +3,12 @@
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use hikyaku_cluster::Node;
 use hikyaku_metadata::Feature;
 
 use super::buffer::{AuditBuffer, AuditStats};
-use crate::Records;
 use crate::journal::JournalId;
+use crate::{Records, TimeSeries};
 
 /// Where the records are stored.
 pub(super) const JOURNAL: JournalId = JournalId {
@@ -25,7 +26,7 @@ const FINALIZATION_WAIT: Duration = Duration::from_secs(30);
 const FINALIZATION_PAUSE: Duration = Duration::from_millis(50);
 
 /// Runs until it is dropped or the node is gone.
-pub(crate) async fn write_audit_log(records: Weak<Records>, buffer: Arc<AuditBuffer>) {
+async fn write_audit_log(records: Weak<Records>, buffer: Arc<AuditBuffer>) {
     let mut is_failing = false;
     loop {
         buffer.wait_pending().await;
@@ -60,6 +61,29 @@ pub(crate) async fn write_audit_log(records: Weak<Records>, buffer: Arc<AuditBuf
 }
 
 impl Records {
+    /// Stores audit records until it is dropped. [`Metering`] and [`Sampling`] are started separately.
+    pub fn start(node: Arc<Node>) -> Arc<Self> {
+        let time_series = Arc::new(TimeSeries::new(Arc::clone(&node)));
+        node.serve_samples(Arc::<TimeSeries>::downgrade(&time_series));
+        let audit_buffer = Arc::<AuditBuffer>::default();
+        Arc::new_cyclic(|records| {
+            let state = (records.clone(), Arc::clone(&audit_buffer));
+            let writer =
+                node.supervisor()
+                    .spawn_restarting("audit_log", state, |(records, buffer)| {
+                        write_audit_log(records, buffer)
+                    });
+            Self {
+                node,
+                meter: Arc::default(),
+                audit_buffer,
+                usage_history: tokio::sync::Mutex::default(),
+                time_series,
+                _audit_writer: writer,
+            }
+        })
+    }
+
     /// The counters of this node's audit records.
     pub fn audit_stats(&self) -> AuditStats {
         self.audit_buffer.stats()

@@ -9,10 +9,8 @@ use crate::error::RunError;
 use crate::platform::Platform;
 use crate::shutdown::Shutdown;
 use hikyaku_cluster::Clock;
-use hikyaku_delivery::Delivery;
 use hikyaku_delivery::ports::Ports;
-use hikyaku_gateway::{Gateway, GatewayConfig, GatewayLimits, MetricsSource, StartupGate};
-use hikyaku_records::Records;
+use hikyaku_gateway::{Gateway, GatewayConfig, GatewayLimits, StartupGate};
 use hikyaku_tasks::Task;
 use rustls::ServerConfig;
 use std::net::SocketAddr;
@@ -25,7 +23,8 @@ use tokio::sync::watch;
 pub(crate) struct Tls {
     certificate: Certificate,
     port: Arc<ServerConfig>,
-    admin_port: Arc<ServerConfig>,
+    /// For the admin port, unless that has a certificate of its own.
+    pub admin_port: Arc<ServerConfig>,
 }
 
 impl Tls {
@@ -40,18 +39,15 @@ impl Tls {
             admin_port,
         })
     }
-
-    /// The TLS configuration for the operators' port, unless that has a certificate of its own.
-    pub(crate) fn admin_port(&self) -> Arc<ServerConfig> {
-        Arc::clone(&self.admin_port)
-    }
 }
 
 /// The port of clients, and the gateway that serves it.
 pub(crate) struct ClientListener {
-    gateway: Arc<Gateway>,
-    address: SocketAddr,
-    startup_status: watch::Sender<String>,
+    pub gateway: Arc<Gateway>,
+    /// The bound address.
+    pub address: SocketAddr,
+    /// What the node waits for until it is part of a cluster.
+    pub startup_status: watch::Sender<String>,
     stop: watch::Sender<bool>,
     serving: Task,
 }
@@ -101,39 +97,6 @@ impl ClientListener {
             stop,
             serving,
         })
-    }
-
-    /// What the node waits for until it is part of a cluster.
-    pub(crate) fn startup_status(&self) -> watch::Receiver<String> {
-        self.startup_status.subscribe()
-    }
-
-    /// The bound address.
-    pub(crate) fn address(&self) -> SocketAddr {
-        self.address
-    }
-
-    /// The gateway that answers clients.
-    pub(crate) fn gateway(&self) -> Arc<Gateway> {
-        Arc::clone(&self.gateway)
-    }
-
-    /// Sets what the node waits for.
-    pub(crate) fn set_startup_status(&self, status: String) {
-        self.startup_status.send_replace(status);
-    }
-
-    /// Adds metrics of another part of the server to `/metrics`.
-    pub(crate) fn add_metrics(&self, source: MetricsSource) {
-        self.gateway.add_metrics(source);
-    }
-
-    /// From now on requests are answered with this node.
-    pub(crate) fn set_node(&self, records: &Arc<Records>) -> Arc<Delivery> {
-        let (node, delivery) = (records.node(), self.gateway.set_node(records));
-        let address = self.address;
-        tracing::info!(node = format_args!("{:016x}", node.id()), %address, "serving");
-        delivery
     }
 
     /// Sends clients to other nodes until the port is to close. Then accepts no new connections, and answers the

@@ -1,5 +1,6 @@
 //! The ports of this process: for clients, for operators and for other nodes.
 
+pub(crate) mod admin_socket;
 pub(crate) mod clients;
 pub(crate) mod operators;
 pub(crate) mod peers;

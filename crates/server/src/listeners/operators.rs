@@ -1,24 +1,21 @@
 //! The port of operators. It opens before the node is part of a cluster, so that operators can ask what it waits for, and
 //! closes last, so that the report of a stop can still be sent.
 
-use crate::config::{AdminConfig, Config};
-use crate::credentials::operator_token;
+use crate::config::Config;
 use crate::error::RunError;
 use crate::listeners::clients::ClientListener;
-use crate::platform::{Platform, ServeOperators};
+use crate::platform::Platform;
 use futures_util::future::BoxFuture;
-use hikyaku_admin::{ActionError, AdminPort, AdminService, StartupState, StopOrder, TenantActions};
+use hikyaku_admin::{ActionError, AdminService, StartupState, StopOrder, TenantActions};
 use hikyaku_cluster::Founding;
-use hikyaku_gateway::{Gateway, bind_tcp};
+use hikyaku_gateway::Gateway;
 use hikyaku_metadata::{QueueRecord, SealingKeys, TenantId};
 use hikyaku_records::Records;
 use hikyaku_tasks::Task;
 use rustls::ServerConfig;
-use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::net::TcpListener;
 use tokio::sync::{mpsc, oneshot, watch};
 
 /// How long a starting development server leaves admin connections in the backlog. After that, operators can query why
@@ -104,20 +101,20 @@ impl OperatorListener {
         let (order, stop_orders) = mpsc::channel(1);
         let (stop, stopped) = oneshot::channel();
         let serving = platform
-            .open_admin_port(config, tls, clients.gateway())?
+            .open_admin_port(config, tls, clients.gateway.clone())?
             .map(|serve| {
-                let startup_status = clients.startup_status();
+                let startup_status = clients.startup_status.subscribe();
                 let service = AdminService::new(startup_state.subscribe(), startup_status, order)
                     .with_sealing_keys(sealing)
                     .with_tenant_actions(Arc::new(GatewayActions {
-                        gateway: clients.gateway(),
+                        gateway: clients.gateway.clone(),
                         default_tenant: config.auth.default_tenant(),
                     }));
                 let stop = async {
                     // An error means that the sender is gone, which is taken as a request to stop.
                     stopped.await.ok();
                 };
-                let gate = clients.gateway().startup_gate().clone();
+                let gate = clients.gateway.startup_gate().clone();
                 platform
                     .supervisor()
                     .spawn_critical("admin_listener", async move {
@@ -158,42 +155,4 @@ impl OperatorListener {
             serving.join().await;
         }
     }
-}
-
-/// Opens the admin port of the operating system.
-pub(crate) fn open_tcp(
-    address: SocketAddr,
-    config: &AdminConfig,
-    tls: Option<Arc<ServerConfig>>,
-    gateway: Arc<Gateway>,
-) -> Result<ServeOperators, RunError> {
-    let token = config
-        .token_file
-        .as_deref()
-        .map(operator_token::read)
-        .transpose()?;
-    let metrics_token = config.metrics_token_file.as_deref();
-    let metrics_token = metrics_token.map(operator_token::read).transpose()?;
-    if token.is_none() {
-        tracing::info!(
-            %address,
-            "no admin token is configured: any user of this machine can administer the cluster"
-        );
-    }
-    let listener = listen(address, config.listener.as_deref())
-        .map_err(|source| RunError::ListenForOperators { address, source })?;
-    let port = AdminPort::new(listener, token, tls, move || gateway.metrics_page())
-        .with_metrics_token(metrics_token);
-    Ok(Box::new(|service, stop| {
-        hikyaku_admin::serve(port, service, stop)
-    }))
-}
-
-/// Binds the address, or takes over a socket that is bound to it already.
-fn listen(address: SocketAddr, bound: Option<&std::net::TcpListener>) -> io::Result<TcpListener> {
-    let Some(bound) = bound else {
-        return bind_tcp(address);
-    };
-    bound.set_nonblocking(true)?;
-    TcpListener::from_std(bound.try_clone()?)
 }

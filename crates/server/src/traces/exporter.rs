@@ -70,7 +70,9 @@ impl Exporter {
             .with_resource(resource.build())
             .build();
         global::set_tracer_provider(provider.clone());
-        clients.add_metrics(Arc::new(move |page| counts.write(page)));
+        clients
+            .gateway
+            .add_metrics(Arc::new(move |page| counts.write(page)));
         Ok(Self(Some(provider)))
     }
 

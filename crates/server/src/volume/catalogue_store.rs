@@ -4,7 +4,7 @@
 
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{CatalogueCopy, CopyUpdate, MemoryCopy, Pairs};
-use hikyaku_storage::{Catalogue, CatalogueError, CatalogueStore};
+use hikyaku_storage::{Catalogue, CatalogueError};
 use hikyaku_tasks::blocking;
 use std::io;
 use std::path::Path;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// A node with a full disk must still start, so that consumers can drain it. It then keeps the copy in memory.
 pub fn open(directory: &Path) -> Result<Arc<dyn CatalogueCopy>, CatalogueError> {
     match Catalogue::open(directory) {
-        Ok(catalogue) => Ok(Arc::new(SledCopy::new(catalogue))),
+        Ok(catalogue) => Ok(Arc::new(SledCopy(Arc::new(catalogue)))),
         Err(error) if error.is_disk_full() => {
             tracing::warn!(%error, "the disk is full; caching the catalogue in memory until the next restart");
             Ok(Arc::new(MemoryCopy::default()))
@@ -25,16 +25,9 @@ pub fn open(directory: &Path) -> Result<Arc<dyn CatalogueCopy>, CatalogueError> 
 }
 
 /// Implements the cluster's [`CatalogueCopy`] with the catalogue of the storage crate.
-struct SledCopy<S>(Arc<S>);
+struct SledCopy(Arc<Catalogue>);
 
-impl<S: CatalogueStore + 'static> SledCopy<S> {
-    /// Wraps an open catalogue.
-    fn new(store: S) -> Self {
-        Self(Arc::new(store))
-    }
-}
-
-impl<S: CatalogueStore + 'static> CatalogueCopy for SledCopy<S> {
+impl CatalogueCopy for SledCopy {
     fn load(&self) -> io::Result<(u64, Pairs)> {
         let revision = self.0.revision().map_err(io::Error::other)?;
         Ok((revision, self.0.load().map_err(io::Error::other)?))

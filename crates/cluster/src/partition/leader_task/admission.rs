@@ -106,7 +106,7 @@ impl LeaderTask {
 
     /// The owner of a queue; [`TenantId::NONE`] if the catalogue does not have the queue.
     pub(super) fn owner_of(&self, queue: QueueId) -> TenantId {
-        let record = self.catalogue.get(queue);
+        let record = self.view.catalogue.get(queue);
         record.map_or(TenantId::NONE, |record| record.tenant)
     }
 
@@ -128,10 +128,10 @@ impl LeaderTask {
         // The command proves the level, which its entry may have to log.
         let level = call.command.operation.required_level();
         if level > FormatLevel::FIRST {
-            self.catalogue.formats_raised(level.0);
+            self.view.catalogue.formats_raised(level.0);
         }
         let owner = self.owner_of(queue);
-        let weight = || self.catalogue.limits_of(owner).weight();
+        let weight = || self.view.catalogue.limits_of(owner).weight();
         self.waiting.push(call, queue, owner, weight);
     }
 
@@ -251,7 +251,7 @@ impl LeaderTask {
     }
 
     fn refuse_send(&self, call: Call, shortage: Shortage) {
-        self.refusals.count(shortage);
+        self.view.refusals.count(shortage);
         let error = match shortage {
             Shortage::Disk => SubmitError::DiskFull,
             Shortage::Memory => SubmitError::MemoryFull,

@@ -7,8 +7,9 @@ use hikyaku_metadata::TenantId;
 use hikyaku_queue::{Delivery, Descriptor, Effects, Operation, QueueId, Reply, Sent};
 use tokio::time::Instant;
 
-use super::{LeaderTask, MetadataUnreachable};
+use super::LeaderTask;
 use crate::consumer::Consumer;
+use crate::metadata::control_plane::ControlUnavailable;
 use crate::partition::call::{Answered, Call, SubmitError, own_call};
 use crate::partition::pending_deliveries::Contention;
 use crate::partition::unconfirmed_deliveries::UnconfirmedDeliveries;
@@ -50,7 +51,7 @@ impl LeaderTask {
             | Operation::Redirect(_)
             | Operation::Abandon { .. }
             | Operation::Discard { .. }
-            | Operation::Replay(_) => self.wakeups.outboxes(self.partition).notify_one(),
+            | Operation::Replay(_) => self.view.wakeups.outboxes(self.partition).notify_one(),
             Operation::AskEmpty => {
                 self.advancing.remove(&queue);
             }
@@ -121,7 +122,7 @@ impl LeaderTask {
         for (queue, reason, messages) in effects.expired {
             // Usage and audit records are meant to expire.
             if self.owner_of(queue) != TenantId::SYSTEM {
-                self.expirations.add(reason, messages);
+                self.view.expirations.add(reason, messages);
             }
         }
         for &queue in &effects.receivable {
@@ -150,9 +151,10 @@ impl LeaderTask {
         let waiting = self.without_descriptor.entry(queue).or_default();
         waiting.push(call);
         if waiting.len() == 1 {
-            let fetch = self.descriptors.descriptor(queue);
-            self.fetches
-                .push(Box::pin(async move { (queue, fetch.await) }));
+            let control = self.view.control.clone();
+            self.fetches.push(Box::pin(
+                async move { (queue, control.describe(queue).await) },
+            ));
         }
     }
 
@@ -169,7 +171,7 @@ impl LeaderTask {
     pub(super) fn fetched(
         &mut self,
         queue: QueueId,
-        descriptor: Result<Option<Descriptor>, MetadataUnreachable>,
+        descriptor: Result<Option<Descriptor>, ControlUnavailable>,
     ) {
         let calls = self.without_descriptor.remove(&queue).unwrap_or_default();
         match descriptor {
@@ -185,7 +187,7 @@ impl LeaderTask {
                     self.enqueue_behind(Descriptor::of_a_gone_queue(queue), others);
                 }
             }
-            Err(MetadataUnreachable) => {
+            Err(ControlUnavailable) => {
                 for call in calls {
                     let leader_node = self.leadership.borrow().leader_node;
                     call.refuse(SubmitError::NotLeader {

@@ -14,10 +14,10 @@ impl LeaderTask {
         let (known_ms, logged) = self.logged_offset_and_level();
         let (wanted_ms, day_margin_ms) = self.clock.day_offset_and_margin_ms();
         let is_far = known_ms.abs_diff(wanted_ms) > DAY_TOLERANCE_MS;
-        let level = self.catalogue.formats().min(FormatLevel::LATEST);
+        let level = self.view.catalogue.formats().min(FormatLevel::LATEST);
         if logged > level {
             // The catalogue lags, or the metadata was recovered from a replica that missed the raise.
-            self.catalogue.formats_raised(logged.0);
+            self.view.catalogue.formats_raised(logged.0);
         }
         let is_dated = logged.supports(Feature::WallClockTime);
         let raises = level > logged && level.supports(Feature::PartitionLevel);

@@ -44,7 +44,7 @@ impl LeaderTask {
             }
         }
         self.memory.report_tenants(tenants);
-        let weight_of = |tenant| self.catalogue.limits_of(tenant).weight();
+        let weight_of = |tenant| self.view.catalogue.limits_of(tenant).weight();
         self.memory.budget().update_throttled(weight_of);
     }
 

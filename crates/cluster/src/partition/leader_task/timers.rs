@@ -29,7 +29,7 @@ impl LeaderTask {
             .group
             .with_machine(|machine| machine.0.next_ticks().next());
         if next.is_some_and(|(due_ms, _)| Some(due_ms) <= self.clock.passed_time_of_day_ms()) {
-            self.wakeups.ticks.notify_one();
+            self.view.wakeups.ticks.notify_one();
         }
     }
 

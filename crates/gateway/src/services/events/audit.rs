@@ -39,7 +39,7 @@ pub(super) fn rule(action: Action) -> Option<AuditRule> {
 /// Records a request that could not be parsed.
 pub(super) fn malformed(call: &Call<'_>, error: &EventsError) {
     if rule(call.action).is_some() {
-        trail(call, call.action.label()).finish_now(call.records(), error.code.shape().name);
+        trail(call, call.action.label()).finish_now(error.code.shape().name);
     }
 }
 
@@ -47,7 +47,7 @@ pub(super) fn malformed(call: &Call<'_>, error: &EventsError) {
 pub(super) async fn denied(request: &Request, call: &Call<'_>, error: &EventsError) {
     if rule(call.action).is_some() {
         described(request, call)
-            .finish(call.records(), error.code.shape().name)
+            .finish(error.code.shape().name)
             .await;
     }
 }
@@ -57,7 +57,7 @@ pub(super) async fn run(request: Request, call: &Call<'_>) -> Result<Vec<u8>, Ev
     let audit = rule(call.action).map(|rule| (described(&request, call), rule));
     let action = actions::run(request.operation, call);
     match audit {
-        Some((trail, rule)) => audited(call.records(), trail, rule, action).await,
+        Some((trail, rule)) => audited(trail, rule, action).await,
         None => action.await,
     }
 }

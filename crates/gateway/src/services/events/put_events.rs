@@ -184,7 +184,7 @@ impl<'a> Submission<'a> {
             base_url: call.base_url,
             trace_header: trace_header.filter(|header| first_forbidden(header).is_none()),
         };
-        let routing = Routing::new(call.node, call.delivery, bus).in_turn(call.turn);
+        let routing = Routing::new(call.delivery, bus).in_turn(call.turn);
         let routed = routing.event(&self.json, origin).await?;
         call.tally.add_cost(routed.cost);
         if routed.has_unresolved_target && !is_current {

@@ -31,7 +31,7 @@ fn rule(action: Action) -> Option<AuditRule> {
 /// Records a request that could not be parsed.
 pub(super) fn malformed(call: &Call<'_>, error: &SchedulerError) {
     if rule(call.action).is_some() {
-        trail(call, call.action.label()).finish_now(call.records(), error.code.shape().name);
+        trail(call, call.action.label()).finish_now(error.code.shape().name);
     }
 }
 
@@ -39,7 +39,7 @@ pub(super) fn malformed(call: &Call<'_>, error: &SchedulerError) {
 pub(super) async fn denied(request: &Request, call: &Call<'_>, error: &SchedulerError) {
     if rule(call.action).is_some() {
         described(request, call)
-            .finish(call.records(), error.code.shape().name)
+            .finish(error.code.shape().name)
             .await;
     }
 }

@@ -68,9 +68,7 @@ impl Service for Scheduler {
     fn run<'a>(request: Self::Request<'a>, call: &'a Call<'a>) -> Running<'a, SchedulerError> {
         Box::pin(async move {
             match audit::trail_of(&request, call).await? {
-                Some((trail, rule)) => {
-                    audited(call.records(), trail, rule, execute(request, None, call)).await
-                }
+                Some((trail, rule)) => audited(trail, rule, execute(request, None, call)).await,
                 None => execute(request, None, call).await,
             }
         })

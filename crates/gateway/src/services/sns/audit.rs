@@ -39,7 +39,7 @@ pub(super) fn rule(action: Action) -> Option<AuditRule> {
 /// Records a request that could not be parsed.
 pub(super) fn malformed(call: &Call<'_>, error: &SnsError) {
     if rule(call.action).is_some() {
-        trail(call, call.action.label()).finish_now(call.records(), error.code.shape().name);
+        trail(call, call.action.label()).finish_now(error.code.shape().name);
     }
 }
 
@@ -47,7 +47,7 @@ pub(super) fn malformed(call: &Call<'_>, error: &SnsError) {
 pub(super) async fn denied(request: &Request<'_>, call: &Call<'_>, error: &SnsError) {
     if rule(call.action).is_some() {
         described(request, call)
-            .finish(call.records(), error.code.shape().name)
+            .finish(error.code.shape().name)
             .await;
     }
 }
@@ -80,7 +80,7 @@ pub(super) async fn run(request: Request<'_>, call: &Call<'_>) -> Result<Vec<u8>
         return actions::run(request, call).await;
     };
     let trail = described(&request, call);
-    audited(call.records(), trail, rule, actions::run(request, call)).await
+    audited(trail, rule, actions::run(request, call)).await
 }
 
 fn described(request: &Request<'_>, call: &Call<'_>) -> AuditTrail {

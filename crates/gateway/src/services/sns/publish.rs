@@ -241,7 +241,6 @@ async fn match_subscriptions(
         call.turn.lapse();
         let tenant = call.tenant.id;
         Box::pin(FanOut::in_slots(
-            node,
             topics,
             tenant,
             subscriptions,

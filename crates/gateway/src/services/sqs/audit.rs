@@ -12,7 +12,7 @@ use hikyaku_sqs::request::{Request, Target};
 
 use super::actions;
 use super::call::Call;
-use crate::audit::{Running, set_list, trail};
+use crate::audit::{set_list, trail};
 
 /// The rule of an audited action.
 pub(super) fn rule(action: Action) -> Option<AuditRule> {
@@ -45,7 +45,7 @@ pub(super) fn rule(action: Action) -> Option<AuditRule> {
 
 /// Records a request that could not be parsed.
 pub(super) fn malformed(call: &Call<'_>, error: &SqsError) {
-    trail(call, call.action.name()).finish_now(call.records(), error.shape().name);
+    trail(call, call.action.name()).finish_now(error.shape().name);
 }
 
 /// Records a request that was not authorised.
@@ -54,13 +54,9 @@ pub(super) fn denied<'a>(
     call: &Call<'a>,
     error: &SqsError,
 ) -> impl Future<Output = ()> + Send + use<'a> {
-    let (records, mut trail, code) = (
-        call.records(),
-        trail(call, call.action.name()),
-        error.shape().name,
-    );
+    let (mut trail, code) = (trail(call, call.action.name()), error.shape().name);
     describe(request, call, &mut trail.record);
-    async move { trail.finish(records, code).await }
+    async move { trail.finish(code).await }
 }
 
 /// Runs an authorised request between its intent and its outcome.
@@ -69,27 +65,23 @@ pub(super) async fn run<'a>(
     call: &'a Call<'a>,
     rule: AuditRule,
 ) -> Result<Vec<u8>, SqsError> {
-    let (node, records) = (call.node, call.records());
-    let trail = &mut Running {
-        records,
-        trail: trail(call, call.action.name()),
-    }
-    .trail;
+    let node = call.node;
+    let mut trail = trail(call, call.action.name());
     describe(&request, call, &mut trail.record);
     let existing = match &request {
         Request::CreateQueue(it) => node.catalogue().find(call.tenant.id, it.name.as_str()),
         _ => None,
     };
     // Many clients create their queue at every start, which changes nothing and is not recorded.
-    let result = match existing.is_some() || trail.begin(records, rule).await.is_ok() {
+    let result = match existing.is_some() || trail.begin(rule).await.is_ok() {
         true => actions::run(request, call).await,
         false => Err(SqsError::service_unavailable().because("the audit log is unavailable")),
     };
     let still_exists = existing.is_some_and(|it| node.catalogue().get(it.descriptor.id).is_some());
     match &result {
         Ok(_) if still_exists => {}
-        Ok(_) => trail.finish(records, AUDIT_OK).await,
-        Err(error) => trail.finish(records, error.shape().name).await,
+        Ok(_) => trail.finish(AUDIT_OK).await,
+        Err(error) => trail.finish(error.shape().name).await,
     }
     result
 }

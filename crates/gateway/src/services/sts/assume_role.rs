@@ -52,8 +52,7 @@ pub(super) async fn run(call: &Call<'_>, request: &Exchange<'_>) -> Result<Vec<u
                     .map(|_| tenant.to_string());
                 record.set_detail("reason", denial.rejection.reason());
                 record.set_detail("message", &denial.rejection);
-                AuditTrail::new(call.records(), record)
-                    .finish_now(call.records(), denial.error.shape().name);
+                AuditTrail::new(call.records(), record).finish_now(denial.error.shape().name);
             }
             report(call, request, denial)
         })?;
@@ -118,7 +117,7 @@ fn issue(
         record.set_detail("key", &key_id);
         record.set_detail("duration_seconds", duration_s);
         // Without waiting: an outage of the audit log must not keep pods from renewing their sessions.
-        AuditTrail::new(call.records(), record).finish_now(call.records(), AUDIT_OK);
+        AuditTrail::new(call.records(), record).finish_now(AUDIT_OK);
     }
     let response = Exchanged {
         credentials: Credentials {
