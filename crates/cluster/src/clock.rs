@@ -23,7 +23,7 @@ pub use day_offset::{DAY_TOLERANCE_MS, TimeDoubt};
 
 use std::cmp::min_by_key;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use hikyaku_queue::LATEST_LOG_TIME;
@@ -361,8 +361,9 @@ impl LogClock {
         state.known = Some(Point { time_us, at: now });
     }
 
+    /// Also used while a task unwinds, when another panic would abort the process.
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no panic happens under this lock")
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -19,7 +19,7 @@ use crate::metadata::cluster_view::ClusterView;
 /// The most steps of one kind in progress for a Raft group. A stalled group so delays no other.
 const GROUP_STEPS: usize = 16;
 
-/// From this age on, a stall is reported and its steps have one item: it may last for days.
+/// From this age on, a stall is reported, and even one without a reason gets steps of one item: it may last for days.
 const LONG_STALL: Duration = Duration::from_millis(500);
 
 /// How often a job reports, and how long a report may hold it up.
@@ -147,7 +147,7 @@ async fn run<J: Job>(view: Arc<ClusterView>, slots: [Arc<Semaphore>; 2], mut job
             }
             Step::Stalled(reason) => {
                 let (age, (shortest, longest)) = (progress_at.elapsed(), limits.stall_pauses);
-                if age >= LONG_STALL {
+                if age >= LONG_STALL || reason.is_some() {
                     items_max = 1;
                 }
                 (

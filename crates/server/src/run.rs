@@ -258,9 +258,10 @@ async fn run_node(
 
     let mut shutdown = Shutdown::start(reason, stop_times);
     clients.close(&mut shutdown).await;
-    Task::stop_all(delivering).await;
     tokio::join!(metering.stop(), sampling.stop());
     shutdown.transfer_leaderships(&node).await;
+    // Until now other nodes have forwarded publishes to this leader.
+    Task::stop_all(delivering).await;
     records.close_audit_log().await;
     node.stop().await;
     if let Some((storage, mut level_marker)) = storage.zip(level_marker) {

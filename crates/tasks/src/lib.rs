@@ -87,7 +87,7 @@ impl Supervisor {
         run: &mut (dyn FnMut() -> BoxFuture<'a, ()> + Send + '_),
     ) {
         let (mut pause, mut started) = (PAUSE_MIN, Instant::now());
-        while self.panics(name, run()).await {
+        while self.panics(name, Box::pin(async { run().await })).await {
             if started.elapsed() > PAUSE_MAX {
                 pause = PAUSE_MIN;
             }
@@ -208,12 +208,15 @@ pub async fn blocking<T: Send + 'static>(job: impl FnOnce() -> T + Send + 'stati
 
 #[cfg(test)]
 mod tests {
+    use std::future::Ready;
+
     use super::*;
 
     #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_task_that_keeps_panicking_backs_off_and_stops_no_process() {
         let supervisor = Supervisor::default();
-        let _task = supervisor.spawn_restarting("faulty", (), async |()| panic!("again"));
+        let _task =
+            supervisor.spawn_restarting("faulty", (), |()| -> Ready<()> { panic!("again") });
 
         sleep(Duration::from_secs(60)).await;
 

@@ -83,6 +83,29 @@ pub fn panics(seed: u64) -> Outcome {
         cluster.start(leader);
         cluster.expect_progress(&cluster.running(), EVENTUALLY);
     }
+
+    // A node that cannot hand over yet still accepts publishes, so its relay has to run until then.
+    let (leader, followers) = cluster.roles(GroupKey::Metadata);
+    let supervisor = cluster.machine(leader).supervisor();
+    followers
+        .iter()
+        .for_each(|node| cluster.set_frozen(*node, true));
+    cluster.machine(leader).tell_to_stop();
+    let mut restarts = supervisor.watch_restarts();
+    cluster.run_for(Duration::from_millis(200));
+    supervisor.inject_panic("relay");
+    let before = restarts.borrow_and_update().get("relay").copied();
+    cluster.run_for(Duration::from_millis(10));
+    assert!(
+        restarts.borrow().get("relay").copied() > before,
+        "the relay has stopped"
+    );
+    followers
+        .iter()
+        .for_each(|node| cluster.set_frozen(*node, false));
+    assert_eq!(cluster.expect_exit(leader), Ended::Stopped);
+    cluster.start(leader);
+
     // The condition ends ten minutes after the last restart.
     cluster.sleep(Duration::from_secs(600));
     cluster.finish()

@@ -94,10 +94,7 @@ pub async fn supervise_redrives(view: Arc<ClusterView>) {
         let active = |metadata: &Metadata| {
             let with_queue =
                 |record: &QueueRecord| Some((record.descriptor.id, Task::of(metadata, record)?));
-            metadata
-                .moving()
-                .filter_map(|record| with_queue(record))
-                .collect()
+            metadata.moving().filter_map(with_queue).collect()
         };
         let tasks: Option<Vec<_>> = view
             .control
@@ -139,7 +136,7 @@ impl Job for Redrive {
     };
 
     fn group(&self) -> GroupKey {
-        GroupKey::Metadata
+        GroupKey::Partition(self.partition)
     }
 
     fn tenant(&self) -> Option<TenantId> {
@@ -148,13 +145,16 @@ impl Job for Redrive {
 
     async fn prepare(&mut self, items_max: usize) -> Option<usize> {
         loop {
-            self.report_progress(&self.task()?).await;
             let task = self.task()?;
+            if self.report_progress(&task).await {
+                continue;
+            }
             let allowance = self.state().allowance(&task, items_max);
             if allowance > 0 || !task.runs {
                 return Some(allowance.into());
             }
-            sleep(TICK).await;
+            let pause = self.state().until_next_message(&task);
+            sleep(pause).await;
         }
     }
 
@@ -212,9 +212,7 @@ impl Redrive {
     fn task(&self) -> Option<Task> {
         self.view.control.leads()?;
         let task = self.view.control.with_metadata(|metadata| {
-            let record = metadata
-                .moving()
-                .find(|record| record.descriptor.id == self.queue)?;
+            let record = metadata.queue(self.queue)?;
             Task::of(metadata, record)
         });
         task?.filter(|task| task.id == self.id && task.partitions.contains_key(&self.partition))
@@ -251,7 +249,8 @@ impl Redrive {
     }
 
     /// Reports the responses of partitions to the metadata: at once when a partition is done, otherwise at intervals.
-    async fn report_progress(&self, task: &Task) {
+    /// Returns whether it has.
+    async fn report_progress(&self, task: &Task) -> bool {
         let is_overdue = task.runs && self.view.control.now_ms() >= Some(task.ends_at_ms);
         let progress = {
             let mut state = self.state();
@@ -261,7 +260,7 @@ impl Redrive {
             };
             let has_changed = is_overdue || state.unreported.iter().any(is_new);
             if !(is_done || has_changed && state.reported_at.elapsed() >= REPORT_INTERVAL) {
-                return;
+                return false;
             }
             state.reported_at = Instant::now();
             std::mem::take(&mut state.unreported)
@@ -275,6 +274,7 @@ impl Redrive {
             .control
             .execute_as_leader(Command::MoveTaskReported(reported))
             .await;
+        true
     }
 }
 
@@ -348,6 +348,14 @@ impl TaskState {
             self.credit = self.credit.min(rate * BURST_MS);
         }
         (self.credit / 1_000).min(max.into()) as u8
+    }
+
+    /// How long it takes to earn a message. At most a second, so that changes of the task are noticed.
+    fn until_next_message(&self, task: &Task) -> Duration {
+        let missing = 1_000_u64.saturating_sub(self.credit);
+        let earning =
+            Duration::from_millis(missing.div_ceil(task.rate.map_or(1, u64::from).max(1)));
+        earning.max(TICK).saturating_sub(self.earned_at.elapsed())
     }
 
     /// Charges that many to the rate.

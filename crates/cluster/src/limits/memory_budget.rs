@@ -9,7 +9,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use hikyaku_metadata::TenantId;
 
@@ -175,8 +175,9 @@ impl MemoryBudget {
         }
     }
 
+    /// Also used while a task unwinds, when another panic would abort the process.
     fn lock(&self) -> MutexGuard<'_, Tenants> {
-        self.tenants.lock().expect("no panic under this lock")
+        self.tenants.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -12,7 +12,7 @@ mod topics;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, RwLock, RwLockWriteGuard};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard};
 use std::time::Duration;
 
 use hikyaku_metadata::{
@@ -49,10 +49,10 @@ pub struct Catalogue {
     placed: watch::Sender<u64>,
     /// Updates on their way to the store.
     updates: mpsc::Sender<CopyUpdate>,
-    /// The receiving end, until [`Catalogue::keep`] takes it.
-    /// Whether a task has begun to write the store.
-    is_kept: AtomicBool,
+    /// Their receiving end, for [`Catalogue::keep`].
     written: tokio::sync::Mutex<mpsc::Receiver<CopyUpdate>>,
+    /// Whether that has run before.
+    is_kept: AtomicBool,
     /// The store lacks an update, so the next one must rewrite it.
     store_lags: AtomicBool,
     /// The format level in force, as far as this node has heard since its start.
@@ -405,8 +405,9 @@ impl Catalogue {
     pub(super) fn take(&self, change: Option<Change>, head: Head) {
         let mut state = self.write();
         if let Some(change) = change.filter(|change| change.fits(&state)) {
-            let replaced = change.replaces_all().then(|| std::mem::take(&mut *state));
-            self.apply(&mut state, change);
+            let mut replacement = change.replaces_all().then(CatalogueState::default);
+            self.apply(replacement.as_mut().unwrap_or(&mut state), change);
+            let replaced = replacement.map(|new| std::mem::replace(&mut *state, new));
             let mut lost = self.lost();
             if let Some(replaced) = replaced {
                 lost.record(replaced, &state);
@@ -460,17 +461,16 @@ impl Catalogue {
     }
 
     fn lost(&self) -> MutexGuard<'_, LostHistory> {
-        self.lost.lock().expect("no panic happens under this lock")
+        self.lost.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
+    /// A panic leaves the revision as it was, so the change is applied again.
     fn write(&self) -> RwLockWriteGuard<'_, CatalogueState> {
-        self.state
-            .write()
-            .expect("no panic happens under this lock")
+        self.state.write().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn read(&self) -> std::sync::RwLockReadGuard<'_, CatalogueState> {
-        self.state.read().expect("no panic happens under this lock")
+        self.state.read().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -41,6 +41,9 @@ const LEADER_GONE_AFTER: Duration = Duration::from_secs(5);
 const DATES_LIMIT: Duration = Duration::from_secs(3);
 const DATES_INTERVAL: Duration = Duration::from_millis(20);
 
+/// How long the leader's own commands may be under way, in log time.
+const OWN_BUDGET_MS: u64 = 20_000;
+
 /// The metadata leader did not answer in time. A command may have had its effect.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("timed out waiting for the metadata leader")]
@@ -329,7 +332,7 @@ impl ControlPlane {
         };
         let envelope = Envelope {
             request_id: RequestId(self.entropy.draw_u128()),
-            not_after: now_ms + millis(self.budget),
+            not_after: now_ms + OWN_BUDGET_MS,
             command,
         };
         self.execute_here(&envelope).await.is_ok()

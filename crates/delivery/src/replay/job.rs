@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_cluster::extension::{Job, JobLimits, Step};
-use hikyaku_metadata::{GroupKey, QueueRecord, TenantId};
+use hikyaku_metadata::{GroupKey, TenantId};
 use hikyaku_queue::{ReplayOrder, ReplayStep, Report};
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant, sleep_until, timeout};
 
 use super::items;
 use super::parties::Parties;
@@ -30,6 +30,9 @@ pub(super) struct ReplayJob {
     partitions: u32,
     share_at: Instant,
     step_began: Instant,
+    /// The order and the number of copies of the last step, if it was taken.
+    taken: Option<(ReplayOrder, u32)>,
+    has_failed: bool,
 }
 
 impl Job for ReplayJob {
@@ -51,6 +54,14 @@ impl Job for ReplayJob {
     }
 
     async fn prepare(&mut self, items_max: usize) -> Option<usize> {
+        if self.has_failed {
+            let error = "the replay kept the archive too long beyond its retention period";
+            self.set_last_error(error.to_owned()).await;
+            return None;
+        }
+        if let Some((order, copies)) = self.taken.take() {
+            self.pace(&order, copies).await?;
+        }
         self.step_began = Instant::now();
         Some(items_max.min(self.page_max))
     }
@@ -74,6 +85,8 @@ impl ReplayJob {
             partitions: 1,
             share_at: Instant::now(),
             step_began: Instant::now(),
+            taken: None,
+            has_failed: false,
         }
     }
 
@@ -89,12 +102,8 @@ impl ReplayJob {
                 has_failed: true,
                 ..empty.step
             };
-            if !delivery.step_replay(replay, failure).await {
-                return Some(Step::Stalled(None));
-            }
-            let error = "the replay kept the archive too long beyond its retention period";
-            self.set_last_error(error.to_owned()).await;
-            return None;
+            self.has_failed = delivery.step_replay(replay, failure).await;
+            return Some(Step::Stalled(None));
         }
         if parties.has_suspended(node) {
             return held("a tenant of the replay is suspended");
@@ -111,21 +120,20 @@ impl ReplayJob {
         if !delivery.step_replay(replay, step).await {
             return Some(Step::Stalled(None));
         }
-        Some(Step::Progress(
-            self.pace(&parties.source, &order, copies).await,
-            None,
-        ))
+        self.taken = Some((order, copies));
+        Some(Step::Progress(Duration::ZERO, None))
     }
 
-    /// Returns the pause that keeps these copies to the replay's rate, and sizes the next page.
-    async fn pace(&mut self, source: &QueueRecord, order: &ReplayOrder, copies: u32) -> Duration {
+    /// Waits for as long as these copies take at the replay's rate, and sizes the next page.
+    async fn pace(&mut self, order: &ReplayOrder, copies: u32) -> Option<()> {
         let Some(rate) = order.rate else {
             self.page_max = usize::MAX;
-            return Duration::ZERO;
+            return Some(());
         };
         if self.step_began >= self.share_at {
             self.share_at = self.step_began + SHARE_INTERVAL;
-            let status = self.delivery.replay_status(source, order);
+            let source = self.delivery.node.catalogue().get(self.replay.source)?;
+            let status = self.delivery.replay_status(&source, order);
             self.partitions = match timeout(SHARE_LIMIT, status).await {
                 Ok(Ok(status)) => status.running_partitions.max(1),
                 Ok(Err(_)) | Err(_) => source.descriptor.visited().count().max(1) as u32,
@@ -133,7 +141,8 @@ impl ReplayJob {
         }
         self.page_max = (rate / self.partitions / STEPS_PER_SECOND).max(1) as usize;
         let length = Duration::from_secs(1) * copies * self.partitions / rate.max(1);
-        length.saturating_sub(self.step_began.elapsed())
+        sleep_until(self.step_began + length).await;
+        Some(())
     }
 
     /// Records the last error of the replay or its subscription.

@@ -6,7 +6,7 @@
 //! never across an await.
 
 use std::io;
-use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
@@ -94,7 +94,11 @@ impl<M: Machine> HostedMachine<M> {
     }
 
     pub fn with_machine<R>(&self, read: impl FnOnce(&M) -> R) -> R {
-        read(&self.lock().machine)
+        let state = self.lock();
+        // A reader changes nothing, so its panic must not poison the lock.
+        let result = catch_unwind(AssertUnwindSafe(|| read(&state.machine)));
+        drop(state);
+        result.unwrap_or_else(|panic| resume_unwind(panic))
     }
 
     fn put(&self, generation: u64, checkpoint: Option<&Checkpoint>) -> io::Result<()> {

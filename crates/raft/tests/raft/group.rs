@@ -128,6 +128,14 @@ async fn a_body_that_is_refused_is_not_read_from_the_disk() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_reader_that_panics_leaves_the_machine_usable() {
+    let one = open_default(&Arc::new(SimDisk::new(3))).await;
+    let read = std::panic::AssertUnwindSafe(|| one.group.with_machine(|_| panic!("injected")));
+    assert!(std::panic::catch_unwind(read).is_err());
+    add(&one.group, 1).await.expect("applied");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_group_whose_core_died_is_opened_again() {
     let one = open_default(&Arc::new(SimDisk::new(3))).await;
     add(&one.group, 1).await.expect("applied");

@@ -96,3 +96,14 @@ async fn a_store_with_an_unknown_kind_is_rebuilt() {
     store.apply(whole).await.expect("memory");
     assert_eq!(Catalogue::open(Arc::new(store)).revision(), 0);
 }
+
+#[test]
+fn it_stays_readable_after_a_panic_during_a_change() {
+    let catalogue = Catalogue::open(Arc::new(crate::MemoryCopy::default()));
+    let change = std::panic::AssertUnwindSafe(|| {
+        let _locks = (catalogue.write(), catalogue.lost());
+        panic!("injected");
+    });
+    assert!(std::panic::catch_unwind(change).is_err());
+    assert_eq!(catalogue.highest_queue(), QueueId(0));
+}
