@@ -19,14 +19,14 @@ pub fn a_node_is_down_during_the_bootstrap(seed: u64) -> Outcome {
         ..Topology::THREE_REPLICAS
     };
     let mut cluster = Driver::before_bootstrap(seed, topology);
+    // The bootstrap needs its promise. It goes down before it learns the result.
+    for _ in 0..EVENTUALLY.as_millis() {
+        if cluster.machine(1).node().is_some() {
+            break;
+        }
+        cluster.run_for(Duration::from_millis(1));
+    }
     cluster.kill(3);
-    cluster.wait("start", EVENTUALLY, |cluster| {
-        cluster
-            .machine(1)
-            .node()
-            .map(drop)
-            .ok_or("not running".to_owned())
-    });
     let is_created = cluster.call(1, async |node, _| {
         Some(
             tenants::create(&node, SECRETS, BTreeMap::new())

@@ -13,8 +13,7 @@ use hikyaku_storage::{Disk, SimDisk};
 use hikyaku_test_node::{NodeBuilder, Wires};
 use hikyaku_test_support::wait::until;
 
-use super::support::{find_queue, stop_all};
-use super::{Expect, bodies, message, queue, send, up_to};
+use super::support::{Expect, bodies, find_queue, message, queue, send, stop_all, up_to};
 
 const OLD: [&str; 3] = ["old-1", "old-2", "old-3"];
 const NEW: [&str; 3] = ["new-1", "new-2", "new-3"];

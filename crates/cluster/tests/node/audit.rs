@@ -12,8 +12,7 @@ use hikyaku_test_node::{NodeBuilder, Wires};
 use tokio::time::Instant;
 
 use super::journals::finalized;
-use super::three_nodes::{cluster, disks};
-use super::{records, start};
+use super::support::{cluster, disks, records, start};
 use hikyaku_test_support::wait::until;
 
 fn trail(log: &Arc<Records>, tenant: &str, action: &str) -> AuditTrail {

@@ -14,10 +14,8 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{sleep, timeout};
 
 use super::health::reporters;
-use super::queue;
 use super::routers::{router_over, router_with_limit};
-use super::support::new_queue;
-use super::three_nodes::{cluster, disks};
+use super::support::{cluster, disks, new_queue, queue};
 
 /// The largest message that the routers accept.
 const MESSAGE_BYTES: usize = 512 << 10;

@@ -10,9 +10,7 @@ use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::{Instant, sleep};
 
 use super::membership::join;
-use super::support::{lose, receive_all};
-use super::three_nodes::{cluster, disks};
-use super::{message, queue, send};
+use super::support::{cluster, disks, lose, message, queue, receive_all, send};
 
 /// Longer than elections, moves and reports of progress.
 const SETTLED: Duration = Duration::from_secs(20);

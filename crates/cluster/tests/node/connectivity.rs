@@ -13,7 +13,7 @@ use hikyaku_test_node::{Wires, address};
 use tokio::time::{sleep, timeout};
 
 use super::failover::{isolate, start_processes};
-use super::{Expect, bodies, message, queue, send, waiting};
+use super::support::{Expect, bodies, message, queue, send, waiting};
 
 const ROUTER: u64 = 9;
 const EVERYONE: [u64; 4] = [1, 2, 3, ROUTER];
@@ -188,7 +188,7 @@ async fn audit_records_keep_their_labels_without_a_metadata_quorum() {
     assert!(processes[0].read_barrier().await.is_err());
     let mut records = [AuditRecord::default()];
     records[0].set_detail("labels.team", "billing");
-    let log = super::records(&processes[0]);
+    let log = super::support::records(&processes[0]);
     let omitted = log.omit_erased_labels(&mut records);
     timeout(Duration::from_secs(3), omitted)
         .await

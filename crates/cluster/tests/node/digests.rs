@@ -6,8 +6,7 @@ use hikyaku_proto::node::submit_response::Result as Submitted;
 use hikyaku_queue::Reply;
 
 use super::formats::{cluster_and_outsider, submit_as_outsider};
-use super::support::{command, hosted, receive_operation};
-use super::{Expect, message, queue, send, waiting};
+use super::support::{Expect, command, hosted, message, queue, receive_operation, send, waiting};
 
 /// Begins like a ciphertext.
 pub const DIGEST: [u8; 16] = *b"\xe1 digest of body";

@@ -25,8 +25,10 @@ use tokio::time::sleep;
 
 use super::digests::{DIGEST, message_with_digest};
 use super::formats::{cluster_and_outsider, submit_as_outsider};
-use super::support::{command, hosted};
-use super::{Expect, bodies, message, ordered, queue, send, start_ready, try_send, up_to, waiting};
+use super::support::{
+    Expect, bodies, command, hosted, message, ordered, queue, send, start_ready, try_send, up_to,
+    waiting,
+};
 
 const DEFAULT: TenantId = TenantId::DEFAULT;
 const UNAVAILABLE: CallError = CallError::KeyUnavailable;

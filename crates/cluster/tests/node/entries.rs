@@ -9,9 +9,10 @@ use hikyaku_metadata::QueueRecord;
 use hikyaku_test_node::Wires;
 use tokio::task::JoinHandle;
 
-use super::support::spawn_long_poll;
-use super::three_nodes::{cluster, disks};
-use super::{Expect, bodies, message, queue, send, start_with_queue, waiting};
+use super::support::{
+    Expect, bodies, cluster, disks, message, queue, send, spawn_long_poll, start_with_queue,
+    waiting,
+};
 
 pub fn applied(node: &Node) -> u64 {
     node.partitions()

@@ -13,8 +13,7 @@ use hikyaku_test_node::delivery_of;
 use tokio::time::sleep;
 
 use super::routers::router;
-use super::support::stop_all;
-use super::three_nodes::{cluster, disks};
+use super::support::{cluster, disks, stop_all};
 
 const TENANT: TenantId = TenantId::DEFAULT;
 const GROUP: SourceKind = SourceKind::ScheduleGroup;

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::records;
 use hikyaku_cluster::Node;
 use hikyaku_metadata::TenantId;
 use hikyaku_proto::node::BackupSnapshotRequest;
@@ -12,9 +11,9 @@ use hikyaku_records::{AuditActor, AuditQuery, AuditRecord, AuditRule, AuditTrail
 use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::{sleep, timeout};
 
-use super::three_nodes::disks;
-use super::{message, queue, send};
 use hikyaku_test_support::wait::until;
+
+use super::support::{disks, message, queue, records, send};
 
 const ROUTER: u64 = 9;
 

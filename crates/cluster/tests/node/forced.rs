@@ -9,9 +9,10 @@ use hikyaku_queue::{ChosenMessage, PeekFilter};
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::Wires;
 
-use super::support::{read_queue, stop_all};
-use super::three_nodes::{cluster, disks};
-use super::{Expect, bodies, ordered, queue, send, start, up_to, waiting};
+use super::support::{
+    Expect, bodies, cluster, disks, ordered, queue, read_queue, send, start, stop_all, up_to,
+    waiting,
+};
 
 /// All messages that match a filter, in pages of two.
 async fn list(

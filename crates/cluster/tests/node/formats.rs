@@ -4,7 +4,6 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::records;
 use hikyaku_cluster::{ControlError, Node, PartitionHandle};
 use hikyaku_metadata::{self as metadata, Envelope, JoinNode, JoinNodeError, Reply};
 use hikyaku_proto::node as wire;
@@ -19,9 +18,9 @@ use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::sleep;
 
 use super::failover::metadata_leader;
-use super::support::{command, hosted, new_queue};
-use super::three_nodes::{cluster, disks};
-use super::{message, queue, queue_with, send};
+use super::support::{
+    cluster, command, disks, hosted, message, new_queue, queue, queue_with, records, send,
+};
 
 const SETTLE: Duration = Duration::from_secs(10);
 

@@ -10,9 +10,7 @@ use hikyaku_storage::SimDisk;
 use hikyaku_test_node::Wires;
 use hikyaku_test_support::wait::{Wait, retry, until};
 
-use super::support::{consume, hosted, stop_all};
-use super::three_nodes::{cluster, disks};
-use super::{message, queue, try_send};
+use super::support::{cluster, consume, disks, hosted, message, queue, stop_all, try_send};
 
 /// How long a cluster may take to use new space.
 const RECOVERY: Wait = Wait::for_secs(120).every_ms(1_000);
@@ -177,7 +175,7 @@ async fn consumers_make_room_on_full_disks() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn consumers_make_room_on_the_full_disk_of_a_node_alone() {
     let disk = Arc::new(SimDisk::new(1));
-    let node = super::start(&disk).await;
+    let node = super::support::start(&disk).await;
     let orders = queue(&node, "orders", false).await;
     disk.set_capacity(Some(disk.used_bytes() + (2 << 20)));
     let taken = send_until_refused(&node, &orders).await;
@@ -191,7 +189,7 @@ async fn consumers_make_room_on_the_full_disk_of_a_node_alone() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn deleting_a_few_very_large_messages_makes_room() {
     let disk = Arc::new(SimDisk::new(1));
-    let node = super::start(&disk).await;
+    let node = super::support::start(&disk).await;
     let orders = queue(&node, "orders", false).await;
     disk.set_capacity(Some(disk.used_bytes() + (1 << 20)));
     let very_large = Outgoing {

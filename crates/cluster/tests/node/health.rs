@@ -12,7 +12,7 @@ use tokio::time::sleep;
 
 use super::membership::{join, wait_for_record};
 use super::routers::router;
-use super::three_nodes::{cluster, disks};
+use super::support::{cluster, disks};
 
 /// Who reports a condition, according to the status collected by `node`.
 pub async fn reporters(node: &Node, kind: ConditionKind) -> Vec<u64> {

@@ -11,7 +11,7 @@ use hikyaku_test_support::wait::until;
 use tokio::time::{Instant, sleep};
 
 use super::entries::applied;
-use super::{Expect, bodies, message, queue_with, send, start_with_queue, waiting};
+use super::support::{Expect, bodies, message, queue_with, send, start_with_queue, waiting};
 
 fn grouped(number: u8) -> Outgoing {
     Outgoing {

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::records;
 use bytes::Bytes;
 use hikyaku_cluster::Node;
 use hikyaku_metadata::TenantId;
@@ -12,8 +11,7 @@ use hikyaku_storage::SimDisk;
 use hikyaku_test_node::Wires;
 use hikyaku_test_support::wait::until;
 
-use super::three_nodes::{cluster, disks};
-use super::{message, queue, send, start};
+use super::support::{cluster, disks, message, queue, records, send, start};
 
 const JOURNAL: JournalId = JournalId {
     name: "test",

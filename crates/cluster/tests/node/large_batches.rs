@@ -4,8 +4,7 @@ use hikyaku_metadata::Attributes;
 use hikyaku_queue::QueueOptions;
 
 use super::formats::cluster_and_outsider;
-use super::support::delete_all;
-use super::{Expect, bodies, message, queue_with, send, up_to};
+use super::support::{Expect, bodies, delete_all, message, queue_with, send, up_to};
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_large_batch_is_forwarded_to_its_leader() {

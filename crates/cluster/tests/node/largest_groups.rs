@@ -5,9 +5,7 @@ use hikyaku_metadata::Attributes;
 use hikyaku_queue::{GroupBacklog, Limit, QueueOptions};
 use hikyaku_test_node::Wires;
 
-use super::support::stop_all;
-use super::three_nodes::{cluster, disks};
-use super::{Expect, message, queue_with, send, up_to};
+use super::support::{Expect, cluster, disks, message, queue_with, send, stop_all, up_to};
 
 fn messages(group: &str, count: u8) -> Vec<Outgoing> {
     let grouped = |number| Outgoing {

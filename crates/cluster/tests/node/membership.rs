@@ -11,9 +11,7 @@ use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{NodeBuilder, Wires, address};
 use hikyaku_test_support::wait::Wait;
 
-use super::support::lose;
-use super::three_nodes::{cluster, disks};
-use super::{Expect, bodies, message, queue, send, up_to};
+use super::support::{Expect, bodies, cluster, disks, lose, message, queue, send, up_to};
 
 /// How long moves may take, in the test's time.
 const TIME_LIMIT: Duration = Duration::from_secs(600);

@@ -11,8 +11,10 @@ use hikyaku_metadata::{CreateQueue, QueueRecord, TenantId};
 use tokio::time::sleep;
 
 use super::health::reporters;
-use super::support::{cluster_with, create_queue, delete_all, new_queue, stop_all};
-use super::{Expect, message, ordered, queue, send, start_with_queue, try_send, up_to, waiting};
+use super::support::{
+    Expect, cluster_with, create_queue, delete_all, message, new_queue, ordered, queue, send,
+    start_with_queue, stop_all, try_send, up_to, waiting,
+};
 
 /// Sends to new message groups, and returns the first rejection.
 async fn fill(node: &Node, queue: &QueueRecord) -> Option<SendFailure> {

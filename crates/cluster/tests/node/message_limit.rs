@@ -12,8 +12,7 @@ use hikyaku_test_node::{NodeBuilder, Wires, address};
 use hikyaku_test_support::wait::until;
 use tokio::time::sleep;
 
-use super::three_nodes::disks;
-use super::{Expect, message, queue, send, up_to};
+use super::support::{Expect, disks, message, queue, send, up_to};
 
 const LIMIT: usize = 8 << 10;
 

@@ -15,9 +15,10 @@ use hikyaku_test_node::Wires;
 use hikyaku_test_support::wait::{Wait, retry_unless};
 
 use super::failover::metadata_leader;
-use super::support::{drain, leader_of, lose, read_queue, stop_all};
-use super::three_nodes::{cluster, disks};
-use super::{Expect, bodies, message, queue, queue_with, send, start, up_to};
+use super::support::{
+    Expect, bodies, cluster, disks, drain, leader_of, lose, message, queue, queue_with, read_queue,
+    send, start, stop_all, up_to,
+};
 
 const TASK: MoveTaskId = MoveTaskId(7);
 

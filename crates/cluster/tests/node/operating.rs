@@ -8,8 +8,10 @@ use hikyaku_metadata::{Attributes, PauseQueue, QueueRecord, SetAttributes};
 use hikyaku_queue::{ChosenMessage, WaitsFor};
 use hikyaku_storage::SimDisk;
 
-use super::support::{drain, spawn_long_poll};
-use super::{Expect, bodies, message, queue, queue_with, send, start, start_with_queue, up_to};
+use super::support::{
+    Expect, bodies, drain, message, queue, queue_with, send, spawn_long_poll, start,
+    start_with_queue, up_to,
+};
 
 async fn pause(node: &Node, queue: &QueueRecord, paused: bool) {
     let change = PauseQueue {

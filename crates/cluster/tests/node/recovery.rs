@@ -14,9 +14,9 @@ use hikyaku_test_support::wait::{Wait, retry};
 use super::membership::{
     join, wait_for_record, wait_until_on, wait_until_replicated, wait_until_spread,
 };
-use super::support::{lose, lose_all, receive_all};
-use super::three_nodes::{cluster, disks};
-use super::{Expect, bodies, message, queue, send, up_to};
+use super::support::{
+    Expect, bodies, cluster, disks, lose, lose_all, message, queue, receive_all, send, up_to,
+};
 
 pub fn order(lost: &[u64]) -> RecoveryOrder {
     RecoveryOrder {

@@ -4,7 +4,6 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::records;
 use bytes::Bytes;
 use hikyaku_cluster::Node;
 use hikyaku_queue::Name;
@@ -15,7 +14,7 @@ use hikyaku_records::{
 use hikyaku_storage::SimDisk;
 
 use super::journals::finalized;
-use super::start;
+use super::support::{records, start};
 
 const DAY_MS: u64 = 86_400_000;
 

@@ -17,9 +17,9 @@ use tokio::time::sleep;
 
 use super::membership::{join, wait_until_placed, wait_until_replicated, wait_until_spread};
 use super::routers::router;
-use super::support::{lose, new_queue};
-use super::three_nodes::{cluster, disks};
-use super::{Expect, bodies, message, ordered, queue, send, up_to};
+use super::support::{
+    Expect, bodies, cluster, disks, lose, message, new_queue, ordered, queue, send, up_to,
+};
 
 const SETTLE: Duration = Duration::from_secs(20);
 

@@ -8,9 +8,10 @@ use hikyaku_metadata::TenantId;
 use hikyaku_raft::Net;
 use hikyaku_test_node::{NodeBuilder, Wires};
 
-use super::support::{leader_of, lose, read_queue, spawn_long_poll};
-use super::three_nodes::{cluster, disks};
-use super::{Expect, bodies, message, queue, send, start_ready, up_to, waiting};
+use super::support::{
+    Expect, bodies, cluster, disks, leader_of, lose, message, queue, read_queue, send,
+    spawn_long_poll, start_ready, up_to, waiting,
+};
 
 /// The id of the router.
 const ROUTER: u64 = 9;

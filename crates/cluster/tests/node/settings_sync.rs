@@ -6,7 +6,7 @@ use hikyaku_cluster::Node;
 use hikyaku_storage::{CrashKind, SimDisk};
 use hikyaku_test_node::NodeBuilder;
 
-use super::{start, start_ready};
+use super::support::{start, start_ready};
 
 fn cooldown_ms(node: &Node) -> u64 {
     let settings = node.control().with_metadata(|metadata| metadata.settings());

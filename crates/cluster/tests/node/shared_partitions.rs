@@ -9,8 +9,7 @@ use hikyaku_metadata::Feature;
 use hikyaku_queue::PartitionId;
 use hikyaku_test_support::wait::until;
 
-use super::support::{cluster_with, stop_all};
-use super::{message, queue, send};
+use super::support::{cluster_with, message, queue, send, stop_all};
 
 /// Three nodes with more partitions than they need.
 async fn cluster() -> Vec<Arc<Node>> {

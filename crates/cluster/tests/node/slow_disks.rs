@@ -6,9 +6,7 @@ use futures_util::future::join_all;
 use hikyaku_test_node::Wires;
 use tokio::time::{Instant, sleep};
 
-use super::support::delete_all;
-use super::three_nodes::{cluster, disks};
-use super::{Expect, message, queue, send, up_to};
+use super::support::{Expect, cluster, delete_all, disks, message, queue, send, up_to};
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn queues_are_created_and_used_while_flushes_take_two_seconds() {

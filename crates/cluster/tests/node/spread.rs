@@ -13,10 +13,9 @@ use hikyaku_queue::{DeduplicationScope, PartitionId};
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::Wires;
 
-use super::support::{handles, read_queue, spawn_long_poll, stop_all};
-use super::three_nodes::{cluster, disks};
-use super::{
-    Expect, bodies, message, ordered, queue, queue_with, send, start, try_send, up_to, waiting,
+use super::support::{
+    Expect, bodies, cluster, disks, handles, message, ordered, queue, queue_with, read_queue, send,
+    spawn_long_poll, start, stop_all, try_send, up_to, waiting,
 };
 
 async fn one_node() -> Arc<Node> {

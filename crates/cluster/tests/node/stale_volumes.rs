@@ -12,9 +12,7 @@ use tokio::time::sleep;
 use super::health::reporters;
 use super::membership::wait_until_replicated;
 use super::recovery::order;
-use super::support::{lose, lose_all, receive_all};
-use super::three_nodes::{cluster, disks};
-use super::{message, queue, send};
+use super::support::{cluster, disks, lose, lose_all, message, queue, receive_all, send};
 
 /// Longer than elections and reports of progress.
 const SETTLED: Duration = Duration::from_secs(20);

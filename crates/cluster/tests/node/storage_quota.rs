@@ -10,9 +10,9 @@ use hikyaku_test_node::Wires;
 use hikyaku_test_support::wait::Wait;
 use tokio::time::sleep;
 
-use super::support::{delete_all, stop_all};
-use super::three_nodes::{cluster, disks};
-use super::{Expect, message, queue, send, start, up_to};
+use super::support::{
+    Expect, cluster, delete_all, disks, message, queue, send, start, stop_all, up_to,
+};
 
 const LIMIT: u64 = 1_000;
 

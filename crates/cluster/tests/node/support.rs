@@ -2,17 +2,20 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::time::Duration;
 
-use hikyaku_cluster::{Node, NodeSettings, PartitionHandle, ReceiveError, Received};
+use bytes::Bytes;
+use hikyaku_cluster::{
+    Node, NodeSettings, Outgoing, PartitionHandle, ReceiveError, ReceiveRequest, Received,
+    SendFailure,
+};
 use hikyaku_metadata::{Attributes, CreateQueue, QueueRecord, TenantId};
-use hikyaku_queue::{Command, Operation, PartitionId, RequestId};
+use hikyaku_queue::{Command, MessageId, Operation, PartitionId, RequestId, Sent};
+use hikyaku_records::Records;
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{NodeBuilder, Wires};
 use hikyaku_test_support::wait::until;
 use tokio::task::JoinHandle;
-
-use super::three_nodes::disks;
-use super::{Expect, bodies, up_to, waiting};
 
 /// Starts the founders, one for each disk. They are not ready yet.
 pub async fn start_founders(
@@ -173,4 +176,125 @@ pub async fn drain(node: &Node, queue: &QueueRecord) -> Vec<u8> {
         }
         seen.extend(bodies(&received));
     }
+}
+
+pub async fn cluster(wires: &Wires, disks: &[Arc<SimDisk>]) -> Vec<Arc<Node>> {
+    let nodes = start_founders(wires, disks, |builder| builder).await;
+    for node in &nodes {
+        until("the node is ready", || node.is_ready()).await;
+        // A node is ready before it has the first entries of the groups that other nodes bootstrap.
+        let has_entries = || node.partitions().iter().all(|it| it.applied_index() > 0);
+        until("its replicas have entries", has_entries).await;
+    }
+    nodes
+}
+
+pub fn disks() -> Vec<Arc<SimDisk>> {
+    (1..=3).map(|seed| Arc::new(SimDisk::new(seed))).collect()
+}
+
+pub async fn start(disk: &Arc<SimDisk>) -> Arc<Node> {
+    start_ready(NodeBuilder::standalone(disk)).await
+}
+
+pub fn records(node: &Arc<Node>) -> Arc<Records> {
+    Records::start(Arc::clone(node))
+}
+
+/// Starts a node, and waits until it is ready.
+pub async fn start_ready(builder: NodeBuilder) -> Arc<Node> {
+    let node = builder.start().await;
+    until("the node is ready", || node.is_ready()).await;
+    node
+}
+
+/// Sends messages, and gives the first refusal.
+pub async fn try_send(
+    node: &Node,
+    queue: &QueueRecord,
+    messages: Vec<Outgoing>,
+) -> Result<Vec<Sent>, SendFailure> {
+    node.send(queue, messages).await.into_iter().collect()
+}
+
+/// Sends messages. All have to be accepted.
+pub async fn send(node: &Node, queue: &QueueRecord, messages: Vec<Outgoing>) -> Vec<Sent> {
+    try_send(node, queue, messages).await.expect("sent")
+}
+
+/// What has to succeed.
+pub trait Expect {
+    async fn received(&self, queue: &QueueRecord, request: ReceiveRequest) -> Vec<Received>;
+}
+
+impl Expect for Node {
+    async fn received(&self, queue: &QueueRecord, request: ReceiveRequest) -> Vec<Received> {
+        self.receive(queue, request).await.expect("received")
+    }
+}
+
+pub async fn queue(node: &Node, name: &str, fifo: bool) -> Arc<QueueRecord> {
+    queue_with(node, name, fifo, Attributes::default()).await
+}
+
+pub async fn queue_with(
+    node: &Node,
+    name: &str,
+    fifo: bool,
+    attributes: Attributes,
+) -> Arc<QueueRecord> {
+    let create = CreateQueue {
+        fifo,
+        attributes,
+        ..new_queue(TenantId::DEFAULT, name)
+    };
+    create_queue(node, create).await
+}
+
+/// A node and a standard queue.
+pub async fn start_with_queue() -> (Arc<Node>, Arc<QueueRecord>) {
+    let node = start(&Arc::new(SimDisk::new(1))).await;
+    let queue = queue(&node, "q", false).await;
+    (node, queue)
+}
+
+pub fn message(number: u8) -> Outgoing {
+    Outgoing {
+        id: MessageId([number; 16]),
+        body: Bytes::from(vec![number; 3]),
+        size_bytes: 3,
+        delay_ms: None,
+        message_group: None,
+        deduplication_id: None,
+        options: Default::default(),
+    }
+}
+
+pub fn ordered(group: &str, number: u8) -> Outgoing {
+    Outgoing {
+        message_group: Some(group.to_owned()),
+        deduplication_id: Some(format!("{group}-{number}")),
+        ..message(number)
+    }
+}
+
+pub fn up_to(max: u16) -> ReceiveRequest {
+    ReceiveRequest {
+        max,
+        visibility_timeout_ms: None,
+        attempt_id: None,
+        wait: Duration::ZERO,
+        consumer: None,
+    }
+}
+
+pub fn waiting(seconds: u64) -> ReceiveRequest {
+    ReceiveRequest {
+        wait: Duration::from_secs(seconds),
+        ..up_to(10)
+    }
+}
+
+pub fn bodies(received: &[Received]) -> Vec<u8> {
+    received.iter().map(|message| message.body[0]).collect()
 }

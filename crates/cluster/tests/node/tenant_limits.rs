@@ -10,8 +10,7 @@ use hikyaku_test_support::wait::{Wait, retry, until};
 use tokio::time::sleep;
 
 use super::routers::router;
-use super::support::stop_all;
-use super::three_nodes::{cluster, disks};
+use super::support::{cluster, disks, stop_all};
 
 const TENANT: TenantId = TenantId::DEFAULT;
 

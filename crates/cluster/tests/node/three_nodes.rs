@@ -10,27 +10,12 @@ use hikyaku_test_node::{NodeBuilder, Wires};
 use hikyaku_test_support::wait::until;
 
 use super::support::{
-    find_queue, hosted, leader_of, lose, receive_all, spawn_long_poll, start_founders, stop_all,
+    Expect, bodies, cluster, disks, find_queue, hosted, leader_of, lose, message, queue,
+    receive_all, send, spawn_long_poll, stop_all, up_to, waiting,
 };
-use super::{Expect, bodies, message, queue, send, up_to, waiting};
 
 async fn start(wires: &Wires, node: u64, disk: &Arc<SimDisk>) -> Arc<Node> {
     NodeBuilder::founder(wires, node, disk).start().await
-}
-
-pub async fn cluster(wires: &Wires, disks: &[Arc<SimDisk>]) -> Vec<Arc<Node>> {
-    let nodes = start_founders(wires, disks, |builder| builder).await;
-    for node in &nodes {
-        until("the node is ready", || node.is_ready()).await;
-        // A node is ready before it has the first entries of the groups that other nodes bootstrap.
-        let has_entries = || node.partitions().iter().all(|it| it.applied_index() > 0);
-        until("its replicas have entries", has_entries).await;
-    }
-    nodes
-}
-
-pub fn disks() -> Vec<Arc<SimDisk>> {
-    (1..=3).map(|seed| Arc::new(SimDisk::new(seed))).collect()
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

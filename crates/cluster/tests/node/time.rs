@@ -14,10 +14,9 @@ use hikyaku_storage::{CrashKind, SimDisk};
 use hikyaku_test_node::NodeBuilder;
 use hikyaku_test_support::wait::Wait;
 
-use super::support::{command, hosted, receive_operation};
-use super::{
-    Expect, bodies, message, ordered, queue, queue_with, send, start_ready, start_with_queue,
-    try_send, up_to,
+use super::support::{
+    Expect, bodies, command, hosted, message, ordered, queue, queue_with, receive_operation, send,
+    start_ready, start_with_queue, try_send, up_to,
 };
 
 const MINUTE_MS: u64 = 60_000;

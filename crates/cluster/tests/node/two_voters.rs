@@ -8,9 +8,7 @@ use hikyaku_test_node::Wires;
 
 use super::membership::{join, wait_until_on};
 use super::recovery::order;
-use super::support::{lose, lose_all, receive_all};
-use super::three_nodes::{cluster, disks};
-use super::{message, queue, send};
+use super::support::{cluster, disks, lose, lose_all, message, queue, receive_all, send};
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn lost_second_voters_are_replaced_without_an_operator() {

@@ -10,6 +10,7 @@ use hikyaku_aws::sigv4::key::AccessKey;
 use hikyaku_cluster::Clock;
 use hikyaku_gateway::{Access, GatewayConfig};
 use hikyaku_metadata::TenantId;
+use hikyaku_metadata::{SEALING_KEY_BYTES, SealingKey, SealingKeys};
 use serde_json::Value;
 use zeroize::Zeroizing;
 
@@ -155,4 +156,9 @@ pub fn code(answer: &Answer) -> (u16, &str) {
 /// The output of a signed action that succeeds, or null.
 pub async fn act(client: &mut Client, signer: Signer, action: &str, members: Value) -> Value {
     ask(client, signer, action, members).await.output(action)
+}
+
+pub fn sealing(byte: u8) -> SealingKeys {
+    let secret = Zeroizing::new([byte; SEALING_KEY_BYTES]);
+    SealingKeys::new(SealingKey::new(secret), None)
 }

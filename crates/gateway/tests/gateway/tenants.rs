@@ -3,15 +3,14 @@
 use hikyaku_cluster::Node;
 use hikyaku_gateway::GatewayConfig;
 use hikyaku_metadata::{
-    AccessKeyState, ChangeAccessKey, CreateAccessKey, CreateTenant, SEALING_KEY_BYTES, SealingKey,
-    SealingKeys, SetTenantState, TenantState,
+    AccessKeyState, ChangeAccessKey, CreateAccessKey, CreateTenant, SealingKeys, SetTenantState,
+    TenantState,
 };
 use hikyaku_test_support::wait::until;
 use serde_json::json;
-use zeroize::Zeroizing;
 
 use crate::harness::{Client, TestServer};
-use crate::signers::{ALICE, BOB, Signer, ask, code, keys_of};
+use crate::signers::{ALICE, BOB, Signer, ask, code, keys_of, sealing};
 use crate::tenant_isolation::assert_isolated;
 use crate::topics::fixture::tenant;
 
@@ -30,11 +29,6 @@ const DAVE: Signer = Signer {
 };
 
 const INVALID: (u16, &str) = (403, "InvalidClientTokenId");
-
-pub fn sealing(byte: u8) -> SealingKeys {
-    let secret = Zeroizing::new([byte; SEALING_KEY_BYTES]);
-    SealingKeys::new(SealingKey::new(secret), None)
-}
 
 /// A server with these sealing keys.
 async fn server(opens: Option<SealingKeys>) -> TestServer {

@@ -13,8 +13,8 @@ use ring::signature::{Ed25519KeyPair, KeyPair};
 use serde_json::{Value, json};
 
 use crate::harness::{Answer, Client, Setup, TestServer};
+use crate::signers::sealing;
 use crate::signers::{ALICE, NOW_S, Signer, ask, code, form_request, keys_of, now, send};
-use crate::tenants::sealing;
 
 const URL: &str = "https://issuer.example";
 const ROLE: &str = "arn:aws:iam::000000000000:role/orders";

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 use super::fixture::{Fixture, tenant};
 use crate::contract::sns::state::snapshot;
 use crate::contract::sns::wire;
+use crate::signers::sealing;
 use crate::signers::{ALICE, BOB, Signer, form_request, send};
 use crate::tenant_isolation::arn_of;
-use crate::tenants::sealing;
 
 const DENIED: &str = "AuthorizationError";
 

@@ -13,9 +13,9 @@ use crate::contract::outcome::Outcome;
 use crate::contract::runner::room_for_large_messages;
 use crate::contract::sns::{state, wire};
 use crate::harness::{Setup, TestServer, bodies};
+use crate::signers::sealing;
 use crate::signers::{ALICE, BOB, Signer, form_request, keys_of, send_signed};
 use crate::tenant_isolation::arn_of;
-use crate::tenants::sealing;
 
 /// The code and the message of an error.
 pub type Rejection = (String, String);
