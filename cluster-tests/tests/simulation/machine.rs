@@ -1,5 +1,6 @@
 //! One server of the product: its machine, and the processes that run on it one after the other.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
@@ -172,6 +173,11 @@ impl Machine {
         self.stop.send_replace(true);
     }
 
+    /// Whether the process was told to stop.
+    pub fn is_stopping(&self) -> bool {
+        *self.stop.borrow()
+    }
+
     /// Takes an image of the disk.
     pub fn take_image(&self) {
         *lock(&self.image) = Some(self.disk().image());
@@ -216,10 +222,13 @@ impl Machine {
             self.supervisor().watch_restarts(),
             !self.site.topology.injects_panics,
         );
+        // A Raft core also ends after a disk fault. Its panic would end the simulation.
+        let has_failed_task =
+            |restarts: &BTreeMap<&str, u64>| restarts.keys().any(|task| *task != "raft_core");
         let ended = tokio::select! {
         ended = run_on(self.clone(), config, stop_signal, reloads, None) => ended,
         () = self.work_in_process() => unreachable!("it has no end"),
-        _ = restarts.changed(), if is_strict => panic!("tasks have failed: {:?}", *restarts.borrow()),
+        failed = restarts.wait_for(has_failed_task), if is_strict => panic!("tasks have failed: {:?}", failed.as_deref()),
         };
         *lock(&self.ended) = Some(match ended {
             Ok(()) => Ended::Stopped,

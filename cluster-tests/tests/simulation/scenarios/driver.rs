@@ -242,7 +242,10 @@ impl Driver {
             self.sim.step().expect("no host fails");
         }
         for number in self.running() {
-            if let Some(ended) = self.machine(number).take_end() {
+            let machine = self.machine(number);
+            if !machine.is_stopping()
+                && let Some(ended) = machine.take_end()
+            {
                 assert_eq!(ended, Ended::Left, "process {number} exited");
                 self.kill(number);
             }
