@@ -352,6 +352,18 @@ tests:
             exp_annotations: {summary: q has dropped published messages that it could not deliver to a subscriber}
       - {alertname: HikyakuTopicDeliveriesDropped, eval_time: 30m, exp_alerts: []}
 
+  - name: a single copy is skipped
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_topic_skipped_total{namespace="n", release="q", pod="q-0"}', values: 0x10 1x30}
+    alert_rule_test:
+      - alertname: HikyakuSubscriberSkipped
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: q}
+            exp_annotations: {summary: q has skipped messages for a subscriber that is full}
+      - {alertname: HikyakuSubscriberSkipped, eval_time: 30m, exp_alerts: []}
+
   - name: a burst of ticks drains (burst), or ticks stay late across a failover (q)
     interval: 1m
     input_series:

@@ -260,6 +260,7 @@ fn fan_out(inserted: &[u8]) -> Vec<String> {
         is_buffer: false,
     };
     let routes = vec![Route {
+        overflow: Default::default(),
         messages: 0b11,
         target: Ok(target),
         dead_letter: None,

@@ -1,34 +1,23 @@
-//! What format level 11 adds to a fixture besides ordered dead letters: an idempotency key, usage with deliveries, and a
-//! discarded backlog.
+//! What format level 11 adds to a fixture besides ordered dead letters: an idempotency key, and usage with deliveries. The
+//! fixtures up to level 16 also have a backlog that was discarded, which no release does any longer.
 
 use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::{Context, ensure};
 use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
-use hikyaku_cluster_tests::requests::{allow_everybody, queue_arn, subscription};
 use serde_json::json;
 
 use super::curl::curl;
 use super::tenancy::{SINCE, USAGE_LISTED_FOR};
-use super::waiting::WAIT;
 
 const HEIR: &str = "old-heir";
 
 /// The tenant `acme` must exist, and the default tenant must be at its storage limit.
 pub async fn fill(server: &Server) -> anyhow::Result<()> {
     ensure!(!put_plan(server)?, "the key is new");
-    let policy = allow_everybody("sns:Subscribe");
-    let create = format!("topic create ended Policy={policy} --tenant acme");
-    let topic = run(server, &create).await?;
-    let mut connection = server.connect().await?;
-    connection
-        .create_queue(HEIR, &[("Policy", &allow_everybody("sqs:SendMessage"))])
-        .await?;
-    let topic = topic["Arn"].as_str().context("a topic has an ARN")?;
-    let subscribe = subscription(topic, &queue_arn(HEIR));
-    connection.query(subscribe).await?;
     for command in [
+        "topic create ended",
         "queue create metered",
         "topic subscribe ended metered",
         "publish ended m",
@@ -36,11 +25,7 @@ pub async fn fill(server: &Server) -> anyhow::Result<()> {
     ] {
         run(server, &format!("{command} --tenant acme")).await?;
     }
-    let is_discarded = async || {
-        let shown = run(server, "tenant storage default").await;
-        Ok(shown.is_ok_and(|shown| !shown.to_string().contains(HEIR)))
-    };
-    WAIT.until("the discard", is_discarded).await
+    run(server, &format!("queue create {HEIR}")).await.map(drop)
 }
 
 /// The default tenant must have had room for some seconds.

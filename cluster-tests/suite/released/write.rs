@@ -157,8 +157,6 @@ async fn writes_a_fixture() -> anyhow::Result<()> {
         server.argue(&[
             "--auth-sealing-key-file",
             &sealing_key.display().to_string(),
-            "--topics-inherited-grace-ms",
-            "1s",
             "--encryption-on-bootstrap",
             "false",
         ]);

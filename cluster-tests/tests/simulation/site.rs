@@ -163,7 +163,6 @@ impl Site {
             .then(|| self.sealing_key.path().to_owned());
         config.topics.allowed_networks = vec!["127.0.0.0/8".parse().expect("a valid network")];
         config.topics.webhook_descriptors = DESCRIPTORS;
-        config.topics.inherited_grace_ms = 10_000;
         config
     }
 }

@@ -112,6 +112,9 @@ pub struct Deliveries {
     pub failed: u64,
     /// The failed ones that reached its dead-letter queue.
     pub dead_lettered: u64,
+    /// Those that it missed because it was full, under `Hikyaku.OnFullSubscriber=Skip`.
+    #[serde(default)]
+    pub skipped: u64,
     /// Those that wait for delivery.
     pub backlog: u64,
     /// The latest failure or delay.

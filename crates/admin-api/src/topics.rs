@@ -98,6 +98,9 @@ pub struct SubscriptionDescription {
     pub failed: u64,
     /// Denied and failed messages that reached its dead-letter queue.
     pub dead_lettered: u64,
+    /// Those that it missed because it was full, under `Hikyaku.OnFullSubscriber=Skip`.
+    #[serde(default)]
+    pub skipped: u64,
     /// Messages that wait for delivery.
     pub backlog: u64,
     /// The latest failure or delay.

@@ -33,6 +33,10 @@ export function problemOf(subscription, nowMs) {
     return { severity: "warn", title: "paused", explanation };
   }
   const isRecent = LastError !== undefined && nowMs - LastError.Timestamp < RECENT_MS;
+  if (subscription.Skipped > 0 && isRecent) {
+    const explanation = `It was full, and missed ${subscription.Skipped} messages.`;
+    return { severity: "bad", title: "skipped", explanation };
+  }
   const undelivered = Denied + Failed;
   if (undelivered > 0 && (Delivered === 0 || isRecent)) {
     const title = Delivered === 0 ? "nothing delivered" : "recent errors";

@@ -174,6 +174,7 @@ export interface Subscription {
   Denied: number;
   Failed: number;
   DeadLettered: number;
+  Skipped: number;
   Backlog: number;
   LastError?: { Timestamp: number; Message: string };
 }

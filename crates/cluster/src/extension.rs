@@ -15,6 +15,8 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
+use crate::limits::body_memory::{BodyHolder, BodyMemory};
+use hikyaku_metadata::TenantId;
 use hikyaku_metadata::{QueueRecord, message_group_partition};
 use hikyaku_queue::{PartitionId, QueueId};
 use hikyaku_raft::Peers;
@@ -28,11 +30,11 @@ pub use crate::encryption::data_keys::DataKeys;
 pub use crate::jobs::{Job, JobLimits, Jobs, Step};
 pub use crate::limits::background::Background;
 use crate::node::Node;
-pub use crate::partition::{DELIVERED_MAX, SENT_AT_BYTES, Wakeups, is_inherited, stamp, unstamp};
+pub use crate::partition::{DELIVERED_MAX, SENT_AT_BYTES, Wakeups, stamp, unstamp};
 pub use crate::ports::SampleCollector;
 pub use crate::router::Request;
 pub use crate::router::queue_numbers::QueueSet;
-pub use crate::router::stored_bytes::StoredBytes;
+pub use crate::router::stored_bytes::{Reservation, StoredBytes};
 
 /// How long [`Node::confirm_leader`] waits. Longer than an election.
 const BARRIER_LIMIT: Duration = Duration::from_secs(10);
@@ -72,6 +74,15 @@ impl Node {
     /// The turns of tenants for background work.
     pub fn background(&self) -> &Background {
         &self.view().background
+    }
+
+    /// A tenant's share of the memory for bodies.
+    pub fn body_memory_of(&self, tenant: TenantId) -> BodyMemory {
+        self.router().body_memory().of(BodyHolder {
+            tenant,
+            weight: self.catalogue().limits_of(tenant).weight(),
+            is_verified: true,
+        })
     }
 
     /// An empty set of jobs of one kind.

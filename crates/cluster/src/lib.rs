@@ -33,6 +33,7 @@ mod partition;
 mod ports;
 mod recovery;
 mod router;
+mod rule_targets;
 mod state_machines;
 pub mod trace;
 
@@ -63,6 +64,7 @@ pub use issuers::fetcher::IssuerClient;
 pub use issuers::requests::{IssuerStatus, IssuerUnavailable};
 pub use limits::background::BackgroundLoad;
 pub use limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
+pub use limits::creations::Creation;
 pub use limits::fair_queue::{FairQueue, NoTurn, Turn};
 pub use limits::refusals::{Refusals, Shortage};
 pub use limits::rejections::LimitRejections;
@@ -76,7 +78,7 @@ pub use node::leadership_transfer::TransferReport;
 pub use node::log_time_notes::{TimeNote, TimeNotes};
 pub use node::{Node, NodeParts, NodeSettings, StartError};
 pub use partition::{
-    LargestGroups, PartitionHandle, PartitionLimits, PeekedMessage, StorageCharge, rule_target_id,
+    LargestGroups, PartitionHandle, PartitionLimits, PeekedMessage, StorageCharge,
 };
 pub use ports::{ApplyObserver, Clock, Entropy, PeerWallClock, SystemClock, SystemEntropy};
 pub use recovery::report::{RecordName, Rollback};
@@ -84,3 +86,4 @@ pub use recovery::{RecoveredGroup, RecoveryError, RecoveryOrder};
 pub use router::queue_numbers::{AllQueueNumbers, QueueNumbers};
 pub use router::stored_bytes::TooManyBytes;
 pub use router::{CallError, Router};
+pub use rule_targets::rule_target_id;

@@ -17,3 +17,6 @@ pub const QUICK_TESTS: u64 = 50_000;
 
 /// The most for one publish or event.
 pub const TESTS_MAX: u64 = 500_000_000;
+
+/// The memory of a route until it is stored, in bytes.
+pub const ROUTE_BYTES: usize = 256;

@@ -3,6 +3,7 @@
 use std::future::poll_fn;
 use std::pin::Pin;
 
+use std::cell::Cell;
 use tokio::runtime::{Handle, RuntimeFlavor};
 use tokio::task::block_in_place;
 
@@ -12,11 +13,25 @@ const QUICK_BYTES: usize = 256 << 10;
 /// Runs a job that processes so many bytes of messages. For a large amount tokio moves the other tasks of this thread
 /// to another one first, so that a few large answers do not delay small ones.
 pub fn run<T>(bytes: usize, job: impl FnOnce() -> T) -> T {
-    if bytes > QUICK_BYTES && Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
-        block_in_place(job)
-    } else {
-        job()
+    if bytes <= QUICK_BYTES {
+        return job();
     }
+    if Handle::current().runtime_flavor() == RuntimeFlavor::MultiThread {
+        return block_in_place(job);
+    }
+    OBSERVER.get()(true);
+    let result = job();
+    OBSERVER.get()(false);
+    result
+}
+
+thread_local! {
+    static OBSERVER: Cell<fn(bool)> = const { Cell::new(|_| {}) };
+}
+
+/// For tests with one thread: is called with `true` and `false` around each job that would not block other tasks.
+pub fn observe(observer: fn(bool)) {
+    OBSERVER.set(observer);
 }
 
 /// Like [`run`], for every step of a future.

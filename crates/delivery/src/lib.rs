@@ -8,6 +8,7 @@
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
 pub mod address;
+mod allowance;
 mod bus_plan;
 mod commands;
 pub mod costs;
@@ -29,6 +30,7 @@ use std::sync::Arc;
 use hikyaku_queue::PartitionId;
 use hikyaku_tasks::Task;
 
+pub use allowance::{Allowances, Copies, FullSubscriber};
 pub use commands::emit::{EMIT_BODIES_MAX, EMIT_BYTES_MAX};
 pub use commands::replays::{HistoryPage, ReplayStatus, RunningReplay};
 pub use commands::ticks::{DuePage, DueSource, TickStatistics};
@@ -37,6 +39,7 @@ pub use commands::topics::{PublishError, TopicStatistics};
 pub use firing::FIRING_STATUS;
 pub use relay::shared::TopicCounts;
 pub use topics::fan_out::FanOut;
+pub use topics::memory_slots::{BodyCharge, NoMemory, PARSED_BYTES};
 pub use topics::plans::Plan;
 pub use topics::queue_access::{DEAD_LETTER_QUEUE_NEEDS_POLICY, NamedQueue, QUEUE_NEEDS_POLICY};
 pub use topics::render::outgoing;

@@ -27,6 +27,7 @@ use hikyaku_aws::protocol::json::JSON_CONTENT_TYPE;
 use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::rest::RestRequest;
 use hikyaku_aws::protocol::{self, Input, Protocol, Reply, ServiceError};
+use hikyaku_cluster::RequestClass;
 use hikyaku_cluster::{BYTES_PER_COST, Entropy, SystemEntropy, Turn, draw_uuid};
 use hikyaku_delivery::Delivery;
 use hikyaku_delivery::cpu_bound;
@@ -58,6 +59,9 @@ use crate::trace;
 
 /// The names of the throttling error in all services.
 const THROTTLING_ERRORS: [&str; 3] = ["RequestThrottled", "Throttled", "ThrottlingException"];
+
+/// A larger response counts towards the memory for bodies until it is sent.
+const UNCOUNTED_RESPONSE_BYTES: usize = 64 << 10;
 
 /// One HTTP request on its way through the pipeline.
 pub(crate) struct Pipeline<'a> {
@@ -404,7 +408,16 @@ impl Pipeline<'_> {
         admit_request(request.delivery.node(), owner, class, request.bytes)?;
         let body = S::run(parsed, &context).await?;
         let permits = context.permits.into_inner();
-        let permits = permits.expect("no panic under this lock");
+        let mut permits = permits.expect("no panic under this lock");
+        // Only reads have such responses, so a rejection loses nothing. A slow client would otherwise hold them for free.
+        if class == RequestClass::Other && body.len() > UNCOUNTED_RESPONSE_BYTES {
+            let permit = request
+                .delivery
+                .node()
+                .body_memory_of(owner)
+                .take(body.len());
+            permits.push(permit.ok_or_else(AwsError::throttled)?);
+        }
         Ok(ActionOutput { body, permits })
     }
 

@@ -4,6 +4,8 @@
 
 use std::ops::RangeBounds as _;
 
+use std::cell::Cell;
+
 use crate::cidr::Cidr;
 use crate::error::PatternError;
 use crate::event::Scalar;
@@ -12,6 +14,16 @@ use crate::number::Number;
 use crate::numeric::{self, Interval};
 use crate::rules::Rules;
 use crate::wildcard::Wildcard;
+
+thread_local! {
+    static TESTS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// For tests: how many conditions this thread has tested. Only builds with debug assertions count them.
+#[must_use]
+pub fn tests_on_this_thread() -> u64 {
+    TESTS.get()
+}
 
 /// The keys of match expressions.
 pub(crate) const OPERATORS: [&str; 8] = [
@@ -71,6 +83,9 @@ impl Condition {
 
     /// Whether a value that is present satisfies the condition.
     pub(crate) fn matches(&self, value: Scalar<&str>) -> bool {
+        if cfg!(debug_assertions) {
+            TESTS.set(TESTS.get() + 1);
+        }
         match (self, value) {
             (Self::Null, Scalar::Null) => true,
             (Self::Bool(expected), Scalar::Bool(value)) => *expected == value,

@@ -24,6 +24,7 @@ mod set;
 mod syntax;
 mod wildcard;
 
+pub use condition::tests_on_this_thread;
 pub use error::PatternError;
 pub use event::{Event, FieldValue};
 pub use json::compact;

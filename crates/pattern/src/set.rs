@@ -20,6 +20,8 @@ pub struct PatternSet {
     patterns: Vec<Pattern>,
     keys: Vec<IndexedKey>,
     unindexed: Vec<usize>,
+    /// The steps for an event with one short value under each key.
+    steps: usize,
 }
 
 /// The positions of patterns by the value of one key.
@@ -71,8 +73,12 @@ impl PatternSet {
                 }
             }
         }
+        let steps_of =
+            |(path, key): (&Vec<_>, &IndexedKey)| path.len() + key.steps_for(Scalar::Null);
+        let steps = keys.iter().map(steps_of).sum();
         let keys = keys.into_values().collect();
         Self {
+            steps,
             patterns,
             keys,
             unindexed,
@@ -83,6 +89,12 @@ impl PatternSet {
     #[must_use]
     pub fn patterns(&self) -> &[Pattern] {
         &self.patterns
+    }
+
+    /// The most tests that [`Self::candidates`] takes for an event with so many [`Event::tests_per_condition`].
+    #[must_use]
+    pub fn steps_max(&self, tests_per_condition: usize) -> usize {
+        self.patterns.len() + STEPS_MAX.min(self.steps.saturating_mul(tests_per_condition))
     }
 
     /// The ascending positions of some patterns, among which are all that match the event.

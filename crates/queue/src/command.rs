@@ -192,6 +192,8 @@ impl Operation {
             Self::Redirect(_) => Feature::OrderedDeadLetters.level(),
             Self::RunTimers | Self::Replay(_) | Self::ReadReplays => of_options,
             Self::Discard { .. } => Feature::DiscardBacklog.level(),
+            Self::Publish(publish) if publish.has_overflow() => Feature::FullSubscribers.level(),
+            Self::Emit(emit) if emit.has_overflow() => Feature::FullSubscribers.level(),
             Self::PutTimers(_) | Self::DeleteTimer { .. } | Self::ReadTimers(_) | Self::Emit(_) => {
                 Feature::Events.level()
             }

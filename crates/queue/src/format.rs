@@ -89,6 +89,8 @@ features! {
     16 ClockSteps: "Long delays and histories keep their durations when the wall clocks step, and ticks resume after a step back.",
     16 GrantRecords: "The metadata records each change and removal of a grant, and a role does not trust a namesake of its issuer.",
     16 EncryptedTargets: "The inputs and templates of rule targets can be encrypted.",
+    16 FullSubscribers: "Topics and buses can skip full subscribers, and a target that is pointed at another queue starts with an empty backlog.",
+    16 BoundedAttempts: "A FIFO queue forgets finished receive attempts early once they have 1,000 messages.",
 }
 
 impl FormatLevel {

@@ -35,6 +35,8 @@ pub struct Effects {
     pub expired: Vec<(QueueId, ExpiryReason, u64)>,
     /// How many messages moved from the command's queue to its dead-letter queue: the leader counts them.
     pub dead_letters: usize,
+    /// How many copies were skipped for full subscribers: the leader counts them.
+    pub skipped: u64,
 }
 
 /// Why a message expired.
@@ -60,6 +62,7 @@ impl Effects {
         add(&mut self.deadline_changed, more.deadline_changed);
         self.expired.extend(more.expired);
         self.dead_letters += more.dead_letters;
+        self.skipped += more.skipped;
     }
 }
 

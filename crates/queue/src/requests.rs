@@ -9,6 +9,11 @@
 //! An answer that was given twice is marked. It is unknown which of the two copies the client read,
 //! so the messages in it are not taken back.
 
+use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
+
+use crate::QueueId;
+
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::command::{Command, Operation};
 use crate::ids::RequestId;
@@ -19,6 +24,8 @@ use crate::shared::SharedMap;
 #[derive(Debug, Clone)]
 struct Answered {
     not_after: u64,
+    /// Whose memory it is. It is not stored.
+    queue: QueueId,
     /// Whether the answer, or the messages in it, were also given to another request.
     given_again: bool,
     /// The encoded reply, much smaller than the value. Empty when it can be made from the command.
@@ -43,11 +50,12 @@ pub(crate) struct Requests {
     /// Requests by their `not_after`.
     by_end: SharedMap<(u64, RequestId), ()>,
     reply_bytes: usize,
+    bytes_by_queue: BTreeMap<QueueId, usize>,
 }
 
-/// Memory of one request besides its reply: 48 bytes in a map that is two thirds full, 32 in the order, and 16
+/// Memory of one request besides its reply: 56 bytes in a map that is two thirds full, 32 in the order, and 16
 /// for the allocation of the reply.
-const REQUEST_BYTES: usize = 48 * 3 / 2 + 32 + 16;
+const REQUEST_BYTES: usize = 56 * 3 / 2 + 32 + 16;
 
 /// What a standard queue answers to a send: each message under its own id. Empty for other commands.
 fn sent_as_asked(command: &Command) -> impl Iterator<Item = Sent> {
@@ -117,6 +125,7 @@ impl Requests {
             command.request_id,
             Answered {
                 not_after: command.not_after,
+                queue: command.queue,
                 given_again: false,
                 reply,
             },
@@ -125,6 +134,8 @@ impl Requests {
 
     fn insert(&mut self, id: RequestId, answered: Answered) {
         self.reply_bytes += answered.reply.len();
+        *self.bytes_by_queue.entry(answered.queue).or_default() +=
+            REQUEST_BYTES + answered.reply.len();
         self.by_end.insert((answered.not_after, id), ());
         let before = self.by_id.insert(id, answered);
         assert!(before.is_none(), "a request is answered once");
@@ -136,6 +147,12 @@ impl Requests {
             return;
         };
         self.reply_bytes -= answered.reply.len();
+        if let Entry::Occupied(mut bytes) = self.bytes_by_queue.entry(answered.queue) {
+            *bytes.get_mut() -= REQUEST_BYTES + answered.reply.len();
+            if *bytes.get() == 0 {
+                bytes.remove();
+            }
+        }
         self.by_end.remove(&(answered.not_after, id));
     }
 
@@ -158,6 +175,12 @@ impl Requests {
 
     pub fn bytes(&self) -> usize {
         self.by_id.len() * REQUEST_BYTES + self.reply_bytes
+    }
+
+    pub fn bytes_by_queue(&self) -> impl Iterator<Item = (QueueId, usize)> {
+        self.bytes_by_queue
+            .iter()
+            .map(|(queue, bytes)| (*queue, *bytes))
     }
 
     pub fn check(&self) -> Result<(), &'static str> {
@@ -197,6 +220,7 @@ impl Requests {
                 id,
                 Answered {
                     not_after,
+                    queue: QueueId(0),
                     given_again,
                     reply,
                 },

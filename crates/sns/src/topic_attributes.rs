@@ -9,7 +9,7 @@ use crate::arn::{FIFO_SUFFIX, TopicArn, is_topic_name};
 use crate::error::SnsError;
 use crate::{delivery_policy, policy};
 
-/// The attributes that can be set, other than `Policy` and `ArchivePolicy`. Positions are stored, so a new one goes last.
+/// The attributes that can be set, other than `Policy`, `ArchivePolicy` and [`ON_FULL_SUBSCRIBER`]. Positions are stored, so a new one goes last.
 pub const STORED: [&str; 23] = [
     "DisplayName",
     "SignatureVersion",
@@ -35,6 +35,13 @@ pub const STORED: [&str; 23] = [
     "ApplicationFailureFeedbackRoleArn",
     "ApplicationSuccessFeedbackSampleRate",
 ];
+
+/// The attribute, and the tag, that says whether a full subscriber rejects a publish or is skipped.
+pub const ON_FULL_SUBSCRIBER: &str = "Hikyaku.OnFullSubscriber";
+
+/// Its value that skips.
+pub const SKIP: &str = "Skip";
+const REJECT: &str = "Reject";
 
 const DEFAULT_MESSAGE_BYTES: u32 = 262_144;
 const DISPLAY_NAME_MAX: usize = 100;
@@ -199,6 +206,7 @@ pub(crate) fn is_same(one: &str, other: &str) -> bool {
 fn default_of(name: &str, topic: &TopicArn) -> String {
     match name {
         "Policy" => policy::default_for(topic),
+        ON_FULL_SUBSCRIBER => REJECT.to_owned(),
         "SignatureVersion" => "1".to_owned(),
         "MaximumMessageSize" => DEFAULT_MESSAGE_BYTES.to_string(),
         "ContentBasedDeduplication" => "false".to_owned(),
@@ -213,7 +221,7 @@ fn check(name: &str, value: &str, is_fifo: bool) -> Result<String, String> {
         name,
         "ContentBasedDeduplication" | "FifoThroughputScope" | ARCHIVE_POLICY
     );
-    if (!matches!(name, "Policy" | ARCHIVE_POLICY) && !STORED.contains(&name))
+    if (!matches!(name, "Policy" | ARCHIVE_POLICY | ON_FULL_SUBSCRIBER) && !STORED.contains(&name))
         || (is_for_fifo && !is_fifo)
     {
         return Err("AttributeName".to_owned());
@@ -226,6 +234,7 @@ fn check(name: &str, value: &str, is_fifo: bool) -> Result<String, String> {
         ARCHIVE_POLICY => Ok(archive::retention_seconds(value)?
             .map_or("", |_| value)
             .to_owned()),
+        ON_FULL_SUBSCRIBER => check_on_full_subscriber(value).map(|()| value.to_owned()),
         "DeliveryPolicy" => delivery_policy::of_topic(value),
         "ContentBasedDeduplication" => boolean(name, value).map(|it| it.to_string()),
         "DisplayName" => {
@@ -263,6 +272,16 @@ fn check(name: &str, value: &str, is_fifo: bool) -> Result<String, String> {
             value.len() <= ARN_MAX && !value.contains(char::is_control),
             name.to_owned(),
         ),
+    }
+}
+
+/// Checks a value of [`ON_FULL_SUBSCRIBER`].
+pub fn check_on_full_subscriber(value: &str) -> Result<(), String> {
+    match value {
+        REJECT | SKIP => Ok(()),
+        _ => Err(format!(
+            "{ON_FULL_SUBSCRIBER}: Invalid value [{value}]. Must be {REJECT} or {SKIP}."
+        )),
     }
 }
 

@@ -206,6 +206,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.release }} has dropped published messages that it could not deliver to a subscriber"
+      - alert: HikyakuSubscriberSkipped
+        expr: sum by (namespace, release) (increase(hikyaku_topic_skipped_total[15m])) > 0
+        for: 1m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.release }} has skipped messages for a subscriber that is full"
       # A burst of schedules that are due together may take a minute or two.
       - alert: HikyakuTicksLate
         expr: max by (namespace, release) (hikyaku_tick_lateness_seconds) > 60

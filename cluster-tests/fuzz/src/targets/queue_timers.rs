@@ -46,6 +46,7 @@ pub fn after_put(version: Name) -> [Operation; 6] {
             }),
             body_sizes: vec![5],
             routes: vec![EmitRoute {
+                overflow: Default::default(),
                 source,
                 body: 0,
                 target,

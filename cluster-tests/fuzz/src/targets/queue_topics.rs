@@ -25,6 +25,7 @@ pub fn publish(messages: [SendMessage; 2], backlog_max: u32) -> Operation {
         id: SubscriptionId([id; 16]),
         filtered,
         routes: Vec::from_iter(target.map(|target| Route {
+            overflow: Default::default(),
             messages: 0b11 & !filtered,
             target,
             dead_letter,

@@ -205,9 +205,9 @@ pub struct StorageUsage {
     pub message_bytes: u64,
     /// The queue's history, or the topic's archive.
     pub history_bytes: u64,
-    /// Messages that wait for the topic's subscribers, or for the destination of a replay.
+    /// Copies of publishes, events, ticks and replays that wait for the queue or the webhook.
     pub backlog_bytes: u64,
-    /// Messages that wait for the queue, from deleted topics and ended subscriptions.
+    /// Always 0 since 0.15.0, which counts these in `backlog_bytes`.
     pub inherited_bytes: u64,
 }
 

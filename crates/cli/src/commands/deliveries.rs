@@ -10,18 +10,19 @@ use hikyaku_admin_api::attribute_table::TARGET;
 use hikyaku_admin_api::buses::Deliveries;
 
 /// The headings of [`cells`].
-pub const HEADINGS: [&str; 5] = [
+pub const HEADINGS: [&str; 6] = [
     "DELIVERED",
     "FAILED",
     "DEAD-LETTERED",
     "BACKLOG",
     "LAST ERROR",
+    "SKIPPED",
 ];
 
 pub const INCOMPLETE: &str =
     "warning: a partition leader is unavailable, so the counts may be too low";
 
-pub fn cells(deliveries: &Deliveries) -> [String; 5] {
+pub fn cells(deliveries: &Deliveries) -> [String; 6] {
     let error = deliveries.last_error.as_ref();
     [
         deliveries.delivered.to_string(),
@@ -31,6 +32,7 @@ pub fn cells(deliveries: &Deliveries) -> [String; 5] {
         error.map_or_else(String::new, |error| {
             format!("{} {}", ms_to_second(error.timestamp), error.message)
         }),
+        deliveries.skipped.to_string(),
     ]
 }
 

@@ -11,7 +11,7 @@ use hikyaku_sns::endpoint::{self, Protocol};
 use hikyaku_sns::error::SnsError;
 use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use hikyaku_sns::tags;
-use hikyaku_sns::topic_attributes::{STORED, TopicAttributes};
+use hikyaku_sns::topic_attributes::{ON_FULL_SUBSCRIBER, STORED, TopicAttributes};
 
 /// What most messages of SNS start with; some have it twice.
 const INVALID: &str = "Invalid parameter: ";
@@ -37,7 +37,9 @@ pub fn topic_name(text: &str) -> Result<String, &'static str> {
 
 /// The names of the attributes that can be set on a topic.
 pub fn settable_attributes() -> impl Iterator<Item = &'static str> {
-    STORED.into_iter().chain(["Policy", ARCHIVE_POLICY])
+    STORED
+        .into_iter()
+        .chain(["Policy", ARCHIVE_POLICY, ON_FULL_SUBSCRIBER])
 }
 
 /// Fails for a topic whose deletion the server would reject.

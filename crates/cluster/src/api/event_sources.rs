@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::limits::creations::Creation;
 use hikyaku_metadata::{
     ChangeRule, ChangeSource, CreateSource, DEFAULT_SOURCE_NAME, EventError, Feature, Limit,
     QueueRecord, RuleChange, RuleKey, SourceChange, SourceKind, TenantId, TypedCommand,
@@ -94,15 +95,20 @@ impl Node {
         Ok(self.control().wait_delivered(bus, version?).await?)
     }
 
-    /// Checks that a tenant may create another schedule; the error is its limit. Concurrent calls do not count each other.
-    pub async fn admit_schedule(&self, tenant: TenantId) -> Result<(), u64> {
-        match self.catalogue().limits_of(tenant).get(Limit::Schedules) {
-            Some(limit) if self.schedule_count_of(tenant).await >= limit => {
-                self.limit_rejections().count(tenant, Limit::Schedules);
-                Err(limit)
-            }
-            Some(_) | None => Ok(()),
-        }
+    /// Checks that a tenant may create another schedule; the error is its limit. The result is to be kept until the schedule
+    /// is stored. Concurrent calls on other nodes do not count.
+    pub async fn admit_schedule(&self, tenant: TenantId) -> Result<Option<Creation>, u64> {
+        let Some(limit) = self.catalogue().limits_of(tenant).get(Limit::Schedules) else {
+            return Ok(None);
+        };
+        let creation = self
+            .schedule_creations()
+            .admit(tenant, limit, || self.schedule_count_of(tenant))
+            .await;
+        creation
+            .map(Some)
+            .ok_or(limit)
+            .inspect_err(|_| self.limit_rejections().count(tenant, Limit::Schedules))
     }
 
     /// The number of a tenant's schedules. Those at a leader that does not respond are missing.

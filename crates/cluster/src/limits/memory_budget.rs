@@ -5,7 +5,7 @@
 //!
 //! - above 3/4 of the budget, for large tenants over their weighted share of 7/8 of it;
 //! - above 15/16, for all large tenants;
-//! - above the budget, for all tenants, so that the process never runs out of memory.
+//! - above the budget, for all tenants, if the small ones have used their reserve of 1/16.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -18,6 +18,9 @@ const LARGE_PARTS: usize = 128;
 
 /// A leader sums its state by tenant again whenever it has changed by one in this many parts of the budget.
 const RECOUNT_PARTS: usize = 512;
+
+/// State that counts for no tenant is mostly responses, which expire within seconds. Only more than this uses up the reserve.
+const UNCHARGED_BYTES_MAX: usize = 16 << 20;
 
 /// Bytes of state by tenant.
 pub type TenantBytes = BTreeMap<TenantId, usize>;
@@ -35,6 +38,8 @@ pub struct MemoryBudget {
 #[derive(Default)]
 struct Tenants {
     bytes: TenantBytes,
+    /// Their sum.
+    charged: usize,
     large: BTreeSet<TenantId>,
     throttled: BTreeSet<TenantId>,
 }
@@ -70,9 +75,29 @@ impl MemoryBudget {
         self.total.load(Ordering::Relaxed)
     }
 
-    /// Whether the node holds more than its budget.
+    /// Whether the node holds more than its budget, and not only because large tenants have overshot their shares.
     pub fn is_exceeded(&self) -> bool {
-        self.total_bytes() > self.budget_bytes
+        let total = self.total_bytes();
+        total > self.budget_bytes && {
+            let tenants = self.lock();
+            let large: usize = tenants
+                .large
+                .iter()
+                .map(|tenant| tenants.bytes[tenant])
+                .sum();
+            let uncharged = total.saturating_sub(tenants.charged + UNCHARGED_BYTES_MAX);
+            tenants.charged - large + uncharged > self.budget_bytes / 16
+        }
+    }
+
+    /// Whether only the reserve of small tenants is left.
+    pub fn is_at_reserve(&self) -> bool {
+        self.total_bytes() > self.budget_bytes / 16 * 15
+    }
+
+    /// How many bytes make a tenant large.
+    pub fn large_bytes(&self) -> usize {
+        self.budget_bytes / LARGE_PARTS
     }
 
     /// Whether the node holds so much that tenants over their share are throttled.
@@ -126,7 +151,7 @@ impl MemoryBudget {
         weight_of: impl Fn(TenantId) -> u32,
     ) -> BTreeSet<TenantId> {
         let total = self.total_bytes();
-        if total > self.budget_bytes / 16 * 15 {
+        if self.is_at_reserve() {
             return tenants.large.clone();
         }
         let large = tenants.large.iter();
@@ -158,13 +183,15 @@ impl MemoryBudget {
         let mut tenants = self.lock();
         for (tenant, bytes) in after {
             *tenants.bytes.entry(*tenant).or_default() += bytes;
+            tenants.charged += bytes;
         }
         for (tenant, bytes) in before {
             *tenants.bytes.entry(*tenant).or_default() -= bytes;
+            tenants.charged -= bytes;
         }
         for tenant in before.keys().chain(after.keys()) {
             let bytes = tenants.bytes.get(tenant).copied().unwrap_or(0);
-            if bytes > self.budget_bytes / LARGE_PARTS {
+            if bytes > self.large_bytes() {
                 tenants.large.insert(*tenant);
             } else {
                 tenants.large.remove(tenant);
@@ -277,9 +304,8 @@ mod tests {
         let (mut first, mut second) = (budget.share(), budget.share());
         first.report(60);
         second.report(30);
-        assert!(!budget.is_exceeded());
         second.report(50);
-        assert!(budget.is_exceeded());
+        assert_eq!(budget.total_bytes(), 110);
         drop(second);
         assert_eq!(budget.total_bytes(), 60);
     }
@@ -302,7 +328,13 @@ mod tests {
     fn the_last_sixteenth_is_for_small_tenants() {
         assert_eq!(throttled(&[(1_400, 1), (88, 1), (12, 1)]), [0]);
         assert_eq!(throttled(&[(1_400, 1), (89, 1), (12, 1)]), [0, 1]);
-        assert_eq!(throttled(&[(1_400, 1), (189, 1), (12, 1)]), [0, 1, 2]);
+    }
+
+    #[test]
+    fn small_tenants_keep_their_reserve_although_a_large_one_has_exceeded_the_budget() {
+        let with_small = |count| throttled(&[vec![(2_000, 1)], vec![(10, 1); count]].concat());
+        assert_eq!(with_small(10), [0]);
+        assert_eq!(with_small(11).len(), 12);
     }
 
     #[test]
@@ -337,9 +369,10 @@ mod tests {
 
     #[test]
     fn the_operator_is_told_once_when_the_budget_is_used_up_and_once_when_it_is_not() {
-        let budget = MemoryBudget::new(160);
+        const UNIT: usize = 1 << 20;
+        let budget = MemoryBudget::new(160 * UNIT);
         let change = |bytes| {
-            budget.total.store(bytes, Ordering::Relaxed);
+            budget.total.store(bytes * UNIT, Ordering::Relaxed);
             budget.change()
         };
         assert_eq!(change(160), None);

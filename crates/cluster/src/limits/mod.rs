@@ -3,6 +3,7 @@
 pub mod activity;
 pub mod background;
 pub mod body_memory;
+pub mod creations;
 pub mod fair_queue;
 pub mod memory_budget;
 pub mod refusals;

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use hikyaku_raft::Peers;
+use std::sync::atomic::AtomicU64;
 
 use crate::clock::LogClock;
 use crate::encryption::data_keys::DataKeys;
@@ -45,6 +46,8 @@ pub struct ClusterView {
     pub refusals: Refusals,
     /// Counts expired messages.
     pub expirations: Expirations,
+    /// The copies that were skipped for full subscribers.
+    pub skipped_copies: AtomicU64,
     /// Notified by the leaders of partitions.
     pub wakeups: Wakeups,
     /// Collects the samples of all processes.

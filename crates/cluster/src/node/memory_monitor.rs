@@ -23,14 +23,14 @@ pub async fn monitor_memory(view: Arc<ClusterView>, raft: Arc<RaftNode>) {
     loop {
         let (used, budget) = (memory.total_bytes(), memory.budget_bytes());
         memory.update_throttled(|tenant| view.catalogue.limits_of(tenant).weight());
-        let throttled = memory.throttled_tenants();
+        let (throttled, is_exceeded) = (memory.throttled_tenants(), memory.is_exceeded());
         raft.set_memory_pressure(MemoryPressure {
-            is_exceeded: used > budget,
+            is_exceeded,
             throttled_tenants: throttled.iter().map(|it| it.number()).collect(),
         });
         if memory.is_throttling() {
             let whose = match throttled.first() {
-                Some(first) if used <= budget => match throttled.len() - 1 {
+                Some(first) if !is_exceeded => match throttled.len() - 1 {
                     0 => format!("tenant {first}"),
                     more => format!("tenant {first} and {more} more"),
                 },

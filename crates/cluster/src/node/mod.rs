@@ -26,8 +26,10 @@ mod zone_monitor;
 
 pub use settings::{NodeParts, NodeSettings, StartError};
 
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, Mutex};
 
+use crate::limits::creations::Creations;
 use hikyaku_metadata::{JoinNode, JoinNodeError};
 use hikyaku_raft::{DiskSpace, RaftNode};
 use hikyaku_tasks::Task;
@@ -67,6 +69,7 @@ pub struct Node {
     key_use: Arc<KeyUse>,
     settings_sync: Arc<SettingsSync>,
     stored_bytes: StoredBytes,
+    schedule_creations: Creations,
     demand: Arc<DemandReports>,
     limit_rejections: LimitRejections,
     time_keeper: Option<Arc<TimeKeeper>>,
@@ -148,8 +151,12 @@ impl Node {
         &self.issuers
     }
 
-    /// The bytes that tenants have stored.
-    pub(crate) fn stored_bytes(&self) -> &StoredBytes {
+    pub(crate) fn schedule_creations(&self) -> &Creations {
+        &self.schedule_creations
+    }
+
+    /// The stored bytes of tenants, as far as this node knows.
+    pub fn stored_bytes(&self) -> &StoredBytes {
         &self.stored_bytes
     }
 
@@ -196,6 +203,11 @@ impl Node {
     /// Counts the sends that this node refused.
     pub fn refusals(&self) -> &Refusals {
         &self.view.refusals
+    }
+
+    /// The copies that partitions skipped for full subscribers while this node led them.
+    pub fn skipped_copies(&self) -> u64 {
+        self.view.skipped_copies.load(Ordering::Relaxed)
     }
 
     /// The messages that expired in partitions while this node led them, by reason.

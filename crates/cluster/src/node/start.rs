@@ -118,6 +118,7 @@ impl Node {
             memory: MemoryBudget::new(settings.memory_bytes),
             refusals: Default::default(),
             expirations: Default::default(),
+            skipped_copies: Default::default(),
             wakeups: Wakeups::new(settings.partitions),
             collector: Default::default(),
         });
@@ -164,6 +165,7 @@ impl Node {
             dissemination,
             key_use: Arc::default(),
             stored_bytes: StoredBytes::default(),
+            schedule_creations: Default::default(),
             time_keeper,
             stop,
             tasks: Mutex::default(),

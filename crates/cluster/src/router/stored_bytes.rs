@@ -80,6 +80,65 @@ struct Sums {
     reported: TenantBytes,
     /// What this node has admitted since.
     admitted: BTreeMap<TenantId, u64>,
+    /// What it is about to store, which no response of a leader includes yet.
+    reserved: BTreeMap<TenantId, u64>,
+}
+
+/// Room for copies whose command is in progress. Dropped, they count as admitted.
+pub struct Reservation<'a> {
+    stored: &'a StoredBytes,
+    bytes: BTreeMap<TenantId, u64>,
+}
+
+impl Sums {
+    fn charge(&self, tenant: TenantId) -> StorageCharge {
+        let mut charge = self.reported.get(&tenant).copied().unwrap_or_default();
+        charge.messages += self.admitted.get(&tenant).unwrap_or(&0);
+        charge.backlog += self.reserved.get(&tenant).unwrap_or(&0);
+        charge
+    }
+}
+
+impl Reservation<'_> {
+    /// Whether a tenant with this limit has room for so many bytes of copies.
+    pub fn fits(&self, tenant: TenantId, bytes: u64, limit: u64) -> bool {
+        self.stored.lock().charge(tenant).room_for_copies(limit) >= bytes
+    }
+
+    /// Reserves them if they fit.
+    pub fn add(&mut self, tenant: TenantId, bytes: u64, limit: u64) -> bool {
+        let mut sums = self.stored.lock();
+        let fits = sums.charge(tenant).room_for_copies(limit) >= bytes;
+        if fits {
+            *sums.reserved.entry(tenant).or_default() += bytes;
+            *self.bytes.entry(tenant).or_default() += bytes;
+        }
+        fits
+    }
+
+    /// Frees the room, because the copies were rejected.
+    pub fn cancel(&mut self) {
+        self.end(false);
+    }
+
+    fn end(&mut self, is_stored: bool) {
+        for (tenant, bytes) in std::mem::take(&mut self.bytes) {
+            let mut sums = self.stored.lock();
+            match sums.reserved.remove(&tenant) {
+                Some(all) if all > bytes => _ = sums.reserved.insert(tenant, all - bytes),
+                Some(_) | None => {}
+            }
+            if is_stored {
+                *sums.admitted.entry(tenant).or_default() += bytes;
+            }
+        }
+    }
+}
+
+impl Drop for Reservation<'_> {
+    fn drop(&mut self) {
+        self.end(true);
+    }
 }
 
 impl StoredBytes {
@@ -135,13 +194,12 @@ impl StoredBytes {
         self.updated.notify_waiters();
     }
 
-    /// What the leaders last reported for a tenant.
-    pub fn reported(&self, tenant: TenantId) -> StorageCharge {
-        self.lock()
-            .reported
-            .get(&tenant)
-            .copied()
-            .unwrap_or_default()
+    /// An empty reservation.
+    pub fn reservation(&self) -> Reservation<'_> {
+        Reservation {
+            stored: self,
+            bytes: BTreeMap::new(),
+        }
     }
 
     /// Admits so many bytes, unless the tenant would exceed its limit.
@@ -162,13 +220,11 @@ impl StoredBytes {
         has_room: impl FnOnce(StorageCharge) -> bool,
     ) -> Result<(), StorageCharge> {
         let mut sums = self.lock();
-        let mut charge = sums.reported.get(&tenant).copied().unwrap_or_default();
-        let admitted = sums.admitted.entry(tenant).or_default();
-        charge.messages += *admitted;
+        let charge = sums.charge(tenant);
         if !has_room(charge) {
             return Err(charge);
         }
-        *admitted += bytes;
+        *sums.admitted.entry(tenant).or_default() += bytes;
         Ok(())
     }
 }
@@ -179,7 +235,7 @@ impl Router {
         let mut charges = Charges::new();
         let handles = self.routes().iter().filter_map(|route| route.replica());
         for handle in handles.filter(|handle| handle.leadership().serving) {
-            for (queue, charge) in handle.charges(catalogue) {
+            for (queue, charge) in handle.charges() {
                 // The queue was deleted, and its messages are removed soon.
                 if let Some(record) = catalogue.get(queue)
                     && record.tenant != TenantId::SYSTEM
@@ -290,7 +346,7 @@ fn charge_to_wire(
         queue: queue.0,
         history: charge.history,
         backlog: charge.backlog,
-        inherited: charge.inherited,
+        inherited: 0,
         definitions: charge.definitions,
     }
 }
@@ -300,8 +356,7 @@ fn charge_from_wire(row: &wire::TenantBytes) -> Option<((TenantId, QueueId), Sto
     let charge = StorageCharge {
         messages: parts.into_iter().try_fold(row.bytes, u64::checked_sub)?,
         history: row.history,
-        backlog: row.backlog,
-        inherited: row.inherited,
+        backlog: row.backlog + row.inherited,
         definitions: row.definitions,
     };
     Some((
@@ -345,8 +400,7 @@ mod tests {
         let charge = StorageCharge {
             messages: 1,
             history: 20,
-            backlog: 300,
-            inherited: 4_000,
+            backlog: 4_300,
             definitions: 1,
         };
         let row = ((tenant(1), QueueId(7)), charge);

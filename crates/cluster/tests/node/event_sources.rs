@@ -66,7 +66,7 @@ async fn the_limit_on_schedules_covers_all_groups_and_partitions() {
     assert_eq!(one.expect("is created"), another.expect("is created"));
 
     for (number, name) in (0..12_u32).zip(["default", "other"].into_iter().cycle()) {
-        assert_eq!(router.admit_schedule(TENANT).await, Ok(()));
+        assert!(router.admit_schedule(TENANT).await.is_ok());
         let group = router
             .source_for_write(GROUP, TENANT, name)
             .await
@@ -86,7 +86,7 @@ async fn the_limit_on_schedules_covers_all_groups_and_partitions() {
             Ok(Ok(()))
         );
     }
-    assert_eq!(router.admit_schedule(TENANT).await, Err(12));
+    assert_eq!(router.admit_schedule(TENANT).await.err(), Some(12));
     let catalogue = router.catalogue();
     assert!(catalogue.list(TENANT, "", None, 9).is_empty());
     assert_eq!(

@@ -4,6 +4,7 @@ use bytes::Bytes;
 use hikyaku_cluster::CallError;
 use hikyaku_cluster::extension::{DELIVERED_MAX, Request, unexpected};
 use hikyaku_metadata::QueueRecord;
+use hikyaku_queue::is_skipped;
 use hikyaku_queue::{Emission, Emit, EmitError, Failure, Operation, PartitionId, Reply};
 
 use super::topics::PublishError;
@@ -77,6 +78,7 @@ fn count(counts: &mut TopicCounts, event: &Emission, result: &Result<(), EmitErr
     for route in &event.routes {
         match route.target {
             Ok(_) => continue,
+            _ if is_skipped(&route.target, route.dead_letter) => continue,
             Err(Failure::Denied) => counts.deliveries.denied += 1,
             Err(_) => counts.deliveries.failed += 1,
         }

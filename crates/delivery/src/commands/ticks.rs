@@ -9,7 +9,6 @@ use hikyaku_queue::{PartitionId, TimerQuery};
 
 use super::timers::{StoredTimer, up_to_bytes};
 use crate::Delivery;
-use crate::relay::admission::Quota;
 
 /// About the most bytes of definitions in a page, and of payloads and routes in its command.
 const PAGE_BYTES: usize = 256 << 10;
@@ -43,7 +42,7 @@ pub struct TickStatistics {
     pub fired: u64,
     /// Attempts that ended with a postponement.
     pub postponed: u64,
-    /// How long the earliest unfired tick has been due, except those of suspended and full tenants.
+    /// How long the earliest unfired tick has been due, except those of suspended tenants.
     pub lateness_ms: u64,
 }
 
@@ -107,16 +106,6 @@ impl Delivery {
         })
     }
 
-    /// Whether the owner of a source has room for a tick, whose copies then count with so many bytes.
-    pub async fn admit_tick(&self, source: &QueueRecord, bytes: u64) -> bool {
-        let quota = Quota::of(source, self).await;
-        let has_room = quota.is_none_or(|quota| quota.admit_tick(bytes));
-        if !has_room {
-            self.firing.note_full(source.tenant);
-        }
-        has_room
-    }
-
     /// Whether this node's replica of a bus's home partition has timers of the bus.
     pub fn has_rule_timers(&self, bus: &QueueRecord) -> bool {
         let home = self.node.router().partition(bus.descriptor.spread[0]);
@@ -149,10 +138,7 @@ impl Delivery {
     /// The counts of this process, and the lateness in the partitions that it leads.
     pub fn tick_statistics(&self) -> TickStatistics {
         let firing = &self.firing;
-        let late = self
-            .due_sources()
-            .into_iter()
-            .filter(|due| !firing.is_full(due.source.tenant));
+        let late = self.due_sources().into_iter();
         TickStatistics {
             fired: firing.fired.load(Ordering::Relaxed),
             postponed: firing.postponed.load(Ordering::Relaxed),

@@ -117,6 +117,7 @@ impl Delivery {
             is_enabled,
             max,
         };
+        let _memory = self.event_memory.enter(source.tenant, 2 * LIST_BYTES).await;
         self.read_timers(source, &source.descriptor.spread, &query, max as usize)
             .await
     }

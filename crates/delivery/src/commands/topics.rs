@@ -11,13 +11,13 @@ use hikyaku_cluster::{AllQueueNumbers, CallError, ControlError, ControlUnavailab
 use hikyaku_metadata::{
     Attributes, CreateTopic, Feature, QueueRecord, TenantId, TopicError, TypedCommand, UpdateTopic,
 };
+use hikyaku_queue::is_skipped;
 use hikyaku_queue::{
     Failure, Operation, PartitionId, Publish, QueueId, Reply, Report, Sent, SubscriptionId,
     SubscriptionStatus, Target,
 };
 
 use crate::Delivery;
-use crate::relay::admission::Quota;
 use crate::relay::shared::TopicCounts;
 
 /// The longest that a publish waits for its deliveries, if it is to.
@@ -187,10 +187,9 @@ impl Delivery {
         self.node.router().call(&request).await.map(drop)
     }
 
-    /// Whether a queue's owner has room for a message that another tenant delivers without an outbox.
-    pub(crate) async fn admit_delivery(&self, queue: &QueueRecord, size_bytes: u32) -> bool {
-        let quota = Quota::of(queue, self).await;
-        quota.is_none_or(|quota| quota.admit_foreign(size_bytes))
+    /// Counts a publish or an event that was rejected for a full subscriber of another tenant.
+    pub fn count_throttled(&self) {
+        self.relays.counts().throttled += 1;
     }
 
     /// What this process has seen of published messages.
@@ -208,8 +207,17 @@ impl Delivery {
 
     /// Reads the statistics of a topic from the leaders of its partitions.
     pub async fn topic_statistics(&self, topic: &QueueRecord) -> TopicStatistics {
+        self.statistics_of(topic, None).await
+    }
+
+    /// With `only`, it reads just the pages that have this subscription.
+    pub(crate) async fn statistics_of(
+        &self,
+        topic: &QueueRecord,
+        only: Option<SubscriptionId>,
+    ) -> TopicStatistics {
         let read = |partition| {
-            tokio::time::timeout(STATISTICS_LIMIT, self.statistics_in(topic, partition))
+            tokio::time::timeout(STATISTICS_LIMIT, self.statistics_in(topic, partition, only))
         };
         let mut total = TopicStatistics {
             is_complete: true,
@@ -235,10 +243,13 @@ impl Delivery {
         &self,
         topic: &QueueRecord,
         partition: PartitionId,
+        only: Option<SubscriptionId>,
     ) -> Result<(u64, Vec<SubscriptionStatus>), CallError> {
         let mut all: Vec<SubscriptionStatus> = Vec::new();
+        let before = only.and_then(|id| u128::from_be_bytes(id.0).checked_sub(1));
+        let before = before.map(|number| SubscriptionId(number.to_be_bytes()));
         loop {
-            let after = all.last().map(|it| it.id);
+            let after = all.last().map(|it| it.id).or(before);
             let request = self
                 .node
                 .request(topic, partition, Operation::ReadStatistics { after });
@@ -247,7 +258,7 @@ impl Delivery {
                 reply => return Err(unexpected(&reply)),
             };
             all.extend(page.subscriptions);
-            if !page.has_more {
+            if !page.has_more || only.is_some() {
                 return Ok((page.published, all));
             }
         }
@@ -265,6 +276,7 @@ fn count(counts: &mut TopicCounts, publish: &Publish, sent: &[Sent]) {
         for route in &subscriber.routes {
             match route.target {
                 Ok(_) => continue,
+                _ if is_skipped(&route.target, route.dead_letter) => continue,
                 Err(Failure::Denied) => counts.deliveries.denied += among(route.messages),
                 Err(_) => counts.deliveries.failed += among(route.messages),
             }

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use crate::{DuePage, EMIT_BODIES_MAX};
-use bytes::Bytes;
+use crate::Allowances;
+use crate::DuePage;
+use crate::routing::Command;
 use hikyaku_cluster::{CallError, Node};
 use hikyaku_metadata::QueueRecord;
-use hikyaku_queue::{AfterTick, Emission, TickGuard};
+use hikyaku_queue::{AfterTick, TickGuard};
 use tokio::time::timeout;
 
 use super::tick::{DueTick, TickError};
@@ -29,22 +30,19 @@ const POSTPONEMENT_MAX_MS: u64 = 60_000;
 
 /// The first ticks of a page; never empty.
 #[derive(Default)]
-pub(super) struct Batch {
-    pub events: Vec<Emission>,
-    pub bodies: Vec<Bytes>,
+pub(super) struct Batch<'a> {
+    /// Each tick with the room for its copies.
+    pub command: Command<Option<Allowances<'a>>>,
     /// What the relay will deliver, for pacing.
     pub copies: u32,
     /// Why a tick is postponed, if one is.
     pub postponement: Option<String>,
-    bytes: usize,
     cost: usize,
 }
 
 /// Why a batch changed no timer.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 pub(super) enum Stall {
-    #[error("the tenant is at its limit of stored bytes")]
-    Quota,
     #[error("the timer of a changed rule has not been updated yet")]
     RuleChanged,
     #[error("the partition's leader is waiting for a recent change")]
@@ -61,10 +59,10 @@ struct Resolver<'a> {
     is_current: Option<bool>,
 }
 
-impl Batch {
-    /// Takes ticks while the command and their tenant have room. One that cannot fire is postponed, so that it blocks no other.
+impl<'a> Batch<'a> {
+    /// Takes ticks while the command has room. One that cannot fire is postponed, so that it blocks no other.
     pub async fn of(
-        delivery: &Delivery,
+        delivery: &'a Delivery,
         source: &QueueRecord,
         page: &DuePage,
     ) -> Result<Self, Stall> {
@@ -86,12 +84,24 @@ impl Batch {
                 Err(TickError::RuleChanged) => return batch.unless_empty(Stall::RuleChanged),
                 Err(TickError::Unreadable) => Err("its definition cannot be read".to_owned()),
             };
-            let (mut routed, then) = resolved.unwrap_or_else(|reason| {
+            let admitted = match resolved {
+                Ok((routed, _)) if !batch.command.has_room_for(&routed, page.command_bytes) => {
+                    break;
+                }
+                Ok((mut routed, then)) => match delivery.admit_routed(&mut routed).await {
+                    Ok(allowances) => Ok((routed, then, Some(allowances))),
+                    Err(_) => {
+                        Err("the tenant of a target is at its limit of stored bytes".to_owned())
+                    }
+                },
+                Err(reason) => Err(reason),
+            };
+            let (mut routed, then, allowances) = admitted.unwrap_or_else(|reason| {
                 batch.postponement = Some(format!("{}: {reason}", timer.key));
                 let late_ms = page.now_ms.saturating_sub(tick_ms);
                 let due_ms = page.now_ms + late_ms.clamp(POSTPONEMENT_MIN_MS, POSTPONEMENT_MAX_MS);
                 let due_ms = due_ms.max(tick_ms);
-                (Routed::default(), AfterTick::Postpone { due_ms })
+                (Routed::default(), AfterTick::Postpone { due_ms }, None)
             });
             routed.emission.guard = Some(TickGuard {
                 key: timer.key.to_string(),
@@ -99,41 +109,27 @@ impl Batch {
                 tick_ms,
                 then,
             });
-            if !batch.has_room_for(&routed, page.command_bytes) {
-                break;
-            }
-            if !delivery.admit_tick(source, routed.stored_bytes()).await {
-                return batch.unless_empty(Stall::Quota);
-            }
-            batch.push(routed);
+            batch.push(routed, allowances);
             if batch.cost >= COST_MAX {
                 break;
             }
-            if batch.events.len().is_multiple_of(TICKS_PER_YIELD) {
+            if batch.command.events.len().is_multiple_of(TICKS_PER_YIELD) {
                 tokio::task::yield_now().await;
             }
         }
         batch.unless_empty(Stall::Outdated)
     }
 
-    fn has_room_for(&self, tick: &Routed, bytes_max: usize) -> bool {
-        self.events.is_empty()
-            || (self.bodies.len() + tick.bodies.len() <= EMIT_BODIES_MAX
-                && self.bytes + tick.command_bytes() <= bytes_max)
-    }
-
-    fn push(&mut self, tick: Routed) {
-        self.bytes += tick.command_bytes();
+    fn push(&mut self, tick: Routed, allowances: Option<Allowances<'a>>) {
         self.cost += tick.cost;
         // Unlike that of a publish, the first copy counts too: no request has been charged for it.
         let copies = tick.emission.routes.len().max(1) as u64;
         self.copies += (copies + tick.stored_bytes() / BYTES_PER_COPY as u64) as u32;
-        self.bodies.extend(tick.bodies);
-        self.events.push(tick.emission);
+        self.command.push(allowances, tick);
     }
 
     fn unless_empty(self, stall: Stall) -> Result<Self, Stall> {
-        if self.events.is_empty() {
+        if self.command.events.is_empty() {
             Err(stall)
         } else {
             Ok(self)

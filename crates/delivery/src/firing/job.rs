@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::Allowances;
 use hikyaku_cluster::extension::{Job, JobLimits, Step};
 use hikyaku_metadata::{GroupKey, QueueRecord, TenantId};
 use hikyaku_queue::{Emit, EmitError, PartitionId, QueueId, Report, SubscriptionId};
@@ -92,24 +93,38 @@ impl TickJob {
         // It may have changed during the wait for the turn.
         let source = self.current_source().ok_or(Stall::Outdated)?;
         let page = delivery.read_due(&source, self.partition, count).await?;
-        let batch = Batch::of(delivery, &source, &page).await?;
+        let mut batch = Batch::of(delivery, &source, &page).await?;
         let emit = Emit {
-            events: batch.events,
+            events: batch.command.events,
             backlog_max: self.delivery.config.backlog_messages,
             // The partition rejects the ticks of a rule that was disabled since.
             is_current: false,
         };
         let results = match self
             .delivery
-            .emit(&source, self.partition, (emit, batch.bodies), false)
+            .emit(&source, self.partition, (emit, batch.command.bodies), false)
             .await
-        {
+            .inspect_err(|error| {
+                batch
+                    .command
+                    .labels
+                    .iter_mut()
+                    .flatten()
+                    .for_each(|allowances| allowances.cancel_unless_stored(error))
+            }) {
             Ok(results) => results,
             Err(PublishError::Call(error)) => return Err(error.into()),
             Err(PublishError::Outdated | PublishError::BacklogFull(_)) => {
                 return Err(Stall::Outdated);
             }
         };
+        for (allowances, result) in batch.command.labels.iter_mut().zip(&results) {
+            allowances
+                .iter_mut()
+                .filter(|_| result.is_err())
+                .for_each(Allowances::cancel);
+        }
+        drop((batch.command.labels, batch.command.memory));
         if results
             .iter()
             .all(|result| matches!(result, Err(EmitError::Stale | EmitError::Early)))

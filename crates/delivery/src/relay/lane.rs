@@ -1,7 +1,6 @@
 //! Sends the items of one outbox to its queue, a batch at a time.
 
 mod abandon;
-mod discard;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -108,9 +107,6 @@ impl Lane<'_> {
                     }
                 }
             }
-            if matches!(stall, Stall::Quota) {
-                self.discard_excess(destination).await;
-            }
             tokio::time::sleep(backoff.next_pause()).await;
         }
     }
@@ -147,8 +143,8 @@ impl Lane<'_> {
             return Err(CallError::Restoring.into());
         }
         // Without room, no turn is taken and no body is read.
-        let quota = self.quota(&queue, to).await;
-        if quota.is_some_and(|quota| !quota.admit(&batch[0].0, 0)) {
+        let quota = Quota::of(&queue, self.delivery).await;
+        if quota.is_some_and(|quota| !quota.admit(0)) {
             return Err(Stall::Quota);
         }
         let (catalogue, owner) = (self.node.catalogue(), queue.tenant);
@@ -175,9 +171,7 @@ impl Lane<'_> {
 
     async fn attempt(self, to: Destination, mut batch: Vec<(Item, u64)>) -> Result<(), Stall> {
         let queue = self.queue(to.queue).await?;
-        let quota = self.quota(&queue, to).await;
-        let admit =
-            |item: &Item, size_bytes: u32| quota.is_none_or(|quota| quota.admit(item, size_bytes));
+        let quota = Quota::of(&queue, self.delivery).await;
         let bytes: usize = batch.iter().map(|(item, _)| weight(item)).sum();
         let share = u32::try_from(bytes).unwrap_or(WINDOW_BYTES);
         let window = &self.relays.of(to.partition).window;
@@ -190,8 +184,9 @@ impl Lane<'_> {
             return Ok(());
         }
         let (mut messages, mut bodies) = self.render(&queue, &batch, published).await?;
-        let admitted = std::iter::zip(&batch, &messages)
-            .take_while(|((item, _), (_, message))| admit(item, message.size_bytes))
+        let admitted = messages
+            .iter()
+            .take_while(|(_, message)| quota.is_none_or(|quota| quota.admit(message.size_bytes)))
             .count();
         if admitted == 0 {
             return Err(Stall::Quota);
@@ -244,14 +239,6 @@ impl Lane<'_> {
             .catalogue()
             .get(queue)
             .ok_or(CallError::QueueGone)?)
-    }
-
-    async fn quota(&self, queue: &QueueRecord, to: Destination) -> Option<Quota<'_>> {
-        let quota = Quota::of(queue, self.delivery).await?;
-        let source = self.source.group();
-        Some(quota.with_room_for_replay(|| {
-            source.with_machine(|machine| machine.0.has_waiting_copies(to))
-        }))
     }
 
     /// Reads and decrypts the bodies of the first items of a batch. If the batch begins with items whose key is gone for

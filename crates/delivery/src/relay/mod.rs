@@ -6,8 +6,7 @@
 //!
 //! Each attempt at a batch takes a turn of the node's background work. A lane holds none between attempts.
 
-pub mod admission;
-mod grace;
+mod admission;
 mod lane;
 mod metering;
 pub mod shared;

@@ -8,8 +8,6 @@ use hikyaku_cluster::extension::StoredBytes;
 use hikyaku_queue::{DeliveryCounts, Destination, PartitionId};
 use tokio::sync::{Notify, Semaphore};
 
-use super::grace::GracePeriods;
-
 /// The bytes that a node has in progress for one destination partition, so that a stalled one holds little memory.
 pub(super) const WINDOW_BYTES: u32 = 4 << 20;
 
@@ -29,12 +27,9 @@ pub struct TopicCounts {
 /// The relays of a node.
 pub struct Relays {
     partitions: Vec<PartitionRelay>,
-    /// The configured limit on the stored bytes of each tenant.
-    pub(super) stored_bytes_max: Option<u64>,
     counts: Mutex<TopicCounts>,
-    /// For the storage limits of the tenants that get deliveries.
+    /// Counts deliveries apart from new copies, because they only move bytes.
     pub(super) stored_bytes: StoredBytes,
-    pub(super) grace_periods: GracePeriods,
 }
 
 /// The relay of one partition.
@@ -49,7 +44,7 @@ pub struct PartitionRelay {
 
 impl Relays {
     /// For a cluster with this many partitions.
-    pub fn new(partitions: usize, stored_bytes_max: Option<u64>) -> Self {
+    pub fn new(partitions: usize) -> Self {
         let relay = |_| PartitionRelay {
             progress: Notify::new(),
             window: Semaphore::new(WINDOW_BYTES as usize),
@@ -57,10 +52,8 @@ impl Relays {
         };
         Self {
             partitions: (0..partitions).map(relay).collect(),
-            stored_bytes_max,
             counts: Mutex::default(),
             stored_bytes: StoredBytes::default(),
-            grace_periods: GracePeriods::default(),
         }
     }
 

@@ -3,8 +3,10 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::Allowances;
 use hikyaku_cluster::extension::{Job, JobLimits, Step};
 use hikyaku_metadata::{GroupKey, TenantId};
+use hikyaku_queue::ReplayItem;
 use hikyaku_queue::{ReplayOrder, ReplayStep, Report};
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -113,11 +115,15 @@ impl ReplayJob {
             return held("a message or its encryption key cannot be read");
         }
         let order = page.order;
-        let Some(step) = items::step(delivery, &parties, page).await else {
+        let Some(mut step) = items::step(delivery, &parties, page).await else {
             return Some(Step::Stalled(None));
+        };
+        let Some(mut allowances) = admit(delivery, &mut step).await else {
+            return held("the queue's owner is at its limit of stored bytes");
         };
         let copies = step.items.len() as u32;
         if !delivery.step_replay(replay, step).await {
+            allowances.cancel();
             return Some(Step::Stalled(None));
         }
         self.taken = Some((order, copies));
@@ -155,4 +161,31 @@ impl ReplayJob {
             self.delivery.report_deliveries(&source, report).await.ok();
         }
     }
+}
+
+/// Shortens a step to the copies that their receiver has room for; `None` if the first has none. A replay can wait, so it
+/// neither skips nor dead-letters for that reason.
+async fn admit<'a>(delivery: &'a Delivery, step: &mut ReplayStep) -> Option<Allowances<'a>> {
+    let receiver = |item: &ReplayItem| item.target.as_ref().ok().copied().or(item.dead_letter);
+    let receivers: Vec<_> = step.items.iter().filter_map(receiver).collect();
+    let mut allowances = delivery.allowances(&receivers).await;
+    let is_full = |item: &ReplayItem| {
+        receiver(item).is_some_and(|target| !allowances.take(&target, item.size_bytes.into()))
+    };
+    if let Some(count) = step.items.iter().position(is_full) {
+        // A history that has taken the whole allowance is replayed a message at a time.
+        let first = &step.items[0];
+        let takes_first = || {
+            receiver(first)
+                .is_some_and(|target| allowances.take_if_idle(&target, first.size_bytes.into()))
+        };
+        let count = if count == 0 {
+            usize::from(takes_first())
+        } else {
+            count
+        };
+        step.items.truncate(count);
+        (step.through, step.is_last) = (step.items.last()?.name, false);
+    }
+    Some(allowances)
 }

@@ -74,6 +74,11 @@ impl Bodies {
         Ok(self.bodies.len() as u16 - 1)
     }
 
+    /// The memory that they hold.
+    pub const fn bytes(&self) -> usize {
+        self.bytes
+    }
+
     /// What a copy of each body counts as, and the bytes to store.
     pub fn finish(self) -> (Vec<u32>, Vec<Bytes>) {
         let encoded = self.bodies.into_iter().map(|body| {

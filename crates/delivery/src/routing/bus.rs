@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::sync::{Arc, OnceLock};
 
+use crate::PARSED_BYTES;
+use crate::records::skips_full_subscribers;
 use hikyaku_events::arn::TargetKind;
 use hikyaku_events::event::Event;
 use hikyaku_events::transform::{TransformError, TransformInput};
@@ -41,7 +43,8 @@ pub struct TargetPreview {
 /// An event, which is parsed once for all patterns and once for all transformers.
 struct Input<'a> {
     json: &'a str,
-    for_patterns: OnceLock<Option<hikyaku_pattern::Event>>,
+    /// With its tests per condition.
+    for_patterns: OnceLock<Option<(hikyaku_pattern::Event, usize)>>,
     for_transforms: TransformInput<'a>,
     /// Whether it has come from another bus.
     is_forwarded: bool,
@@ -52,7 +55,7 @@ impl Routing<'_> {
     pub async fn event(&self, json: &str, origin: Origin<'_>) -> Result<Routed, RoutingError> {
         let mut resolution = Resolution::new(*self, origin);
         resolution.put_event(self.source, json).await?;
-        resolution.finish()
+        resolution.finish().await
     }
 
     /// The routes of a scheduled rule's tick; none if the rule is disabled or deleted.
@@ -74,10 +77,11 @@ impl Routing<'_> {
         );
         let routed = async {
             let mut resolution = Resolution::new(*self, origin);
+            resolution.overflow.may_skip = skips_full_subscribers(self.node, self.source);
             let input = Input::new(&json, resolution.now_ms);
             resolution.apply_rule(rule, &input).await?;
             resolution.apply_forwarded(input).await?;
-            resolution.finish()
+            resolution.finish().await
         };
         match routed.await {
             Err(error @ (RoutingError::TooLarge | RoutingError::TooExpensive)) => {
@@ -89,7 +93,7 @@ impl Routing<'_> {
                         &Fault::Rejected(error.to_string()),
                     )?;
                 }
-                resolution.finish()
+                resolution.finish().await
             }
             result => result,
         }
@@ -100,6 +104,11 @@ impl Routing<'_> {
         let Some(plan) = self.bus_plan(self.source).await? else {
             return Ok(Vec::new());
         };
+        let _memory = self
+            .delivery
+            .event_memory
+            .enter(self.source.tenant, json.len() * PARSED_BYTES)
+            .await;
         let mut resolution = Resolution::new(*self, self.new_origin(""));
         let input = Input::new(json, resolution.now_ms);
         let matching = resolution.matching_rules(&plan, &input).await?;
@@ -175,6 +184,11 @@ impl Resolution<'_> {
         bus: &QueueRecord,
         json: &str,
     ) -> Result<(), RoutingError> {
+        let (slots, tenant) = (
+            &self.routing.delivery.event_memory,
+            self.routing.source.tenant,
+        );
+        let _memory = slots.enter(tenant, json.len() * PARSED_BYTES).await;
         let input = Input::new(json, self.now_ms);
         self.apply_bus(bus, &input).await?;
         self.apply_forwarded(input).await
@@ -196,6 +210,10 @@ impl Resolution<'_> {
         let Some(plan) = self.routing.bus_plan(bus).await? else {
             return Ok(());
         };
+        let node = self.routing.node;
+        self.overflow.may_skip = [self.routing.source, bus]
+            .iter()
+            .any(|bus| skips_full_subscribers(node, bus));
         for position in self.matching_rules(&plan, input).await? {
             if plan.rules[position].record.is_enabled {
                 self.apply_rule(&plan.rules[position], input).await?;
@@ -210,25 +228,27 @@ impl Resolution<'_> {
         plan: &BusPlan,
         input: &Input<'_>,
     ) -> Result<Vec<usize>, RoutingError> {
-        let select = |_| {
-            let event = input
-                .for_patterns
-                .get_or_init(|| hikyaku_pattern::Event::parse(input.json))
-                .as_ref()?;
-            Some((
-                event,
-                plan.patterns.candidates(event),
-                event.tests_per_condition(),
-            ))
-        };
-        // Parsing costs about a test for each byte.
-        let Some((event, candidates, tests_each)) = self
-            .compute(input.json.len() as u64, 1, select)
-            .await?
-            .remove(0)
-        else {
+        if input.for_patterns.get().is_none() {
+            let parse = |_| {
+                let event = hikyaku_pattern::Event::parse(input.json);
+                input.for_patterns.get_or_init(|| {
+                    event.map(|event| {
+                        let tests_each = event.tests_per_condition();
+                        (event, tests_each)
+                    })
+                });
+            };
+            // Parsing costs about a test for each byte.
+            self.compute(input.json.len() as u64, 1, parse).await?;
+        }
+        let Some(&Some((ref event, tests_each))) = input.for_patterns.get() else {
             return Ok(Vec::new());
         };
+        let steps = plan.patterns.steps_max(tests_each) as u64;
+        let candidates = self
+            .compute(steps, 1, |_| plan.patterns.candidates(event))
+            .await?
+            .remove(0);
         let patterns = plan.patterns.patterns();
         let conditions: usize = candidates
             .iter()

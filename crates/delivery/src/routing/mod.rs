@@ -21,7 +21,7 @@ use hikyaku_sqs::message::stored::MessageId;
 
 use crate::Delivery;
 pub use bus::{RulePreview, TargetPreview};
-pub use routed::{Routed, commands};
+pub use routed::{Command, Routed};
 
 /// Routes the events or ticks of one bus or schedule group.
 #[derive(Clone, Copy)]
@@ -60,6 +60,9 @@ pub enum RoutingError {
     /// It would take seconds. For a tick this is a failed delivery instead.
     #[error("the event is too large for the patterns and input transformers that apply to it")]
     TooExpensive,
+    /// A later attempt can succeed.
+    #[error("the tenant's share of limits.bodies_bytes is in use")]
+    NoMemory,
 }
 
 impl<'a> Routing<'a> {

@@ -4,8 +4,11 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use crate::EMIT_BYTES_MAX;
+use crate::NoMemory;
+use crate::costs::ROUTE_BYTES;
 use hikyaku_events::arn::{DEFAULT_BUS, TargetKind};
 use hikyaku_metadata::QueueRecord;
+use hikyaku_queue::Overflow;
 use hikyaku_queue::{Destination, EmitRoute, SubscriptionId, Target};
 use hikyaku_scheduler::target::is_message_group;
 use hikyaku_sqs::message::attributes::MessageAttributes;
@@ -39,6 +42,8 @@ pub(super) struct Resolution<'a> {
     pub bodies: Bodies,
     /// The buses that have accepted the event, and whose rules are still to be applied.
     pub forwarded: Vec<Arc<QueueRecord>>,
+    /// Of the routes that are being added.
+    pub overflow: Overflow,
     tests: u64,
 }
 
@@ -75,11 +80,17 @@ impl<'a> Resolution<'a> {
             routed: Routed::default(),
             bodies: Bodies::default(),
             forwarded: Vec::new(),
+            overflow: Overflow::default(),
             tests: 0,
         }
     }
 
-    pub fn finish(self) -> Result<Routed, RoutingError> {
+    pub async fn finish(mut self) -> Result<Routed, RoutingError> {
+        self.charge_memory()?;
+        // A request or a batch has many events.
+        if self.tests > QUICK_TESTS / 10 {
+            tokio::task::yield_now().await;
+        }
         let mut routed = self.routed;
         (routed.emission.body_sizes, routed.bodies) = self.bodies.finish();
         routed.cost += (self.tests / TESTS_PER_COST) as usize
@@ -97,10 +108,21 @@ impl<'a> Resolution<'a> {
         if emission.routes.len().max(emission.matched.len()) > ROUTES_MAX {
             return Err(RoutingError::TooLarge);
         }
+        self.charge_memory()?;
         match self.tests > TESTS_MAX {
             true => Err(RoutingError::TooExpensive),
             false => Ok(self.tests <= QUICK_TESTS),
         }
+    }
+
+    /// Counts the bodies and routes so far.
+    fn charge_memory(&mut self) -> Result<(), RoutingError> {
+        let bytes = self.bodies.bytes() + self.routed.emission.routes.len() * ROUTE_BYTES;
+        let charged =
+            self.routed
+                .memory
+                .grow_to(self.routing.node, self.routing.source.tenant, bytes);
+        charged.map_err(|NoMemory| RoutingError::NoMemory)
     }
 
     /// Calls `step` with each index below `steps`, which together cost `tests`.
@@ -162,6 +184,7 @@ impl<'a> Resolution<'a> {
                 .add_payload(&message, recipient.encode(delivery.id))?,
             target: Err(fault.to_failure()),
             dead_letter,
+            overflow: self.overflow,
         });
         Ok(())
     }
@@ -189,6 +212,7 @@ impl<'a> Resolution<'a> {
                 .add_payload(&message, recipient.encode(delivery.id))?,
             target: Ok(self.target(&queue, delivery.message_group, ROUTED)),
             dead_letter: self.dead_letter_queue(delivery, OVERFLOW),
+            overflow: self.overflow,
         };
         self.routed.emission.routes.push(route);
         Ok(())

@@ -1,6 +1,7 @@
 //! A resolved event, and how several share a command.
 
-use crate::{EMIT_BODIES_MAX, EMIT_BYTES_MAX};
+use crate::BodyCharge;
+use crate::EMIT_BODIES_MAX;
 use bytes::Bytes;
 use hikyaku_queue::Emission;
 
@@ -17,6 +18,8 @@ pub struct Routed {
     pub has_unresolved_target: bool,
     /// What resolving it cost, in the units of fair shares.
     pub cost: usize,
+    /// For its bodies and routes; to be kept until they are stored.
+    pub memory: BodyCharge,
 }
 
 impl Routed {
@@ -45,26 +48,45 @@ impl Routed {
     }
 }
 
-/// Packs labelled events into commands, in their order.
-pub fn commands<T>(events: Vec<(T, Routed)>) -> Vec<(Vec<T>, Vec<Emission>, Vec<Bytes>)> {
-    let mut commands: Vec<(Vec<T>, Vec<Emission>, Vec<Bytes>)> = Vec::new();
-    let mut bytes = 0;
-    for (label, routed) in events {
-        bytes += routed.command_bytes();
-        match commands.last_mut() {
-            Some((labels, emissions, bodies))
-                if bytes <= EMIT_BYTES_MAX
-                    && bodies.len() + routed.bodies.len() <= EMIT_BODIES_MAX =>
-            {
-                labels.push(label);
-                emissions.push(routed.emission);
-                bodies.extend(routed.bodies);
-            }
-            Some(_) | None => {
-                bytes = routed.command_bytes();
-                commands.push((vec![label], vec![routed.emission], routed.bodies));
-            }
+/// The events of one command, each with a label.
+pub struct Command<T> {
+    /// In the order of the events.
+    pub labels: Vec<T>,
+    /// The events.
+    pub events: Vec<Emission>,
+    /// Their bodies.
+    pub bodies: Vec<Bytes>,
+    /// To be kept until they are stored.
+    pub memory: Vec<BodyCharge>,
+    bytes: usize,
+}
+
+impl<T> Default for Command<T> {
+    fn default() -> Self {
+        Self {
+            labels: Vec::new(),
+            events: Vec::new(),
+            bodies: Vec::new(),
+            memory: Vec::new(),
+            bytes: 0,
         }
     }
-    commands
+}
+
+impl<T> Command<T> {
+    /// Whether an event fits within `bytes_max`. The first always does.
+    pub fn has_room_for(&self, event: &Routed, bytes_max: usize) -> bool {
+        self.events.is_empty()
+            || (self.bodies.len() + event.bodies.len() <= EMIT_BODIES_MAX
+                && self.bytes + event.command_bytes() <= bytes_max)
+    }
+
+    /// Adds an event.
+    pub fn push(&mut self, label: T, event: Routed) {
+        self.bytes += event.command_bytes();
+        self.labels.push(label);
+        self.events.push(event.emission);
+        self.bodies.extend(event.bodies);
+        self.memory.push(event.memory);
+    }
 }

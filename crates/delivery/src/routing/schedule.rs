@@ -67,11 +67,15 @@ impl Routing<'_> {
             TargetKind::Bus => Box::pin(resolution.put_tick(&delivery, schedule, tick_ms)).await,
             TargetKind::Queue | TargetKind::Topic => resolution.deliver(&delivery).await.map(drop),
         };
-        match result.and_then(|()| resolution.finish()) {
+        let routed = match result {
+            Ok(()) => resolution.finish().await,
+            Err(error) => Err(error),
+        };
+        match routed {
             Err(error @ (RoutingError::TooLarge | RoutingError::TooExpensive)) => {
                 let mut resolution = Resolution::new(*self, origin);
                 resolution.fail(&delivery, &Fault::Rejected(error.to_string()))?;
-                resolution.finish()
+                resolution.finish().await
             }
             result => result,
         }

@@ -7,12 +7,14 @@ use std::collections::BTreeMap;
 
 use crate::Delivery;
 use crate::TopicStatistics;
+use crate::records::skips_full_subscribers;
 use futures_util::future::join_all;
 use hikyaku_cluster::rule_target_id;
 use hikyaku_metadata::{QueueRecord, SourceKind};
 use hikyaku_queue::{DeliveryCounts, Failure, SubscriptionId, SubscriptionStatus};
 use hikyaku_scheduler::invocation::Invocation;
 use hikyaku_scheduler::schedule::Schedule;
+use std::sync::Arc;
 
 use super::fault::{BACKLOG_FULL, Fault};
 use super::schedule::target_id;
@@ -131,6 +133,44 @@ pub async fn with_forwarded(
         }
     }
     total
+}
+
+/// How many copies were skipped for a subscription; `None` if neither its topic nor a bus of that tenant skips any.
+pub async fn skipped_for(
+    delivery: &Delivery,
+    topic: &Arc<QueueRecord>,
+    id: SubscriptionId,
+) -> Option<u64> {
+    let node = &*delivery.node;
+    let all = |kind| {
+        node.catalogue()
+            .sources(kind, topic.tenant, "", None, usize::MAX)
+    };
+    let mut sources = [
+        vec![Arc::clone(topic)],
+        all(SourceKind::Bus),
+        all(SourceKind::ScheduleGroup),
+    ]
+    .concat();
+    if !skips_full_subscribers(node, topic) {
+        sources.retain(|source| skips_full_subscribers(node, source));
+    }
+    let mut skipped = None;
+    for chunk in sources.chunks(CONCURRENT_READS) {
+        for statistics in join_all(
+            chunk
+                .iter()
+                .map(|source| delivery.statistics_of(source, Some(id))),
+        )
+        .await
+        {
+            *skipped.get_or_insert(0) += statistics
+                .subscriptions
+                .get(&id)
+                .map_or(0, |status| status.counts.skipped);
+        }
+    }
+    skipped
 }
 
 /// A failure in the terms of rules and schedules.

@@ -2,6 +2,10 @@
 
 use std::sync::Arc;
 
+use crate::costs::ROUTE_BYTES;
+use crate::records::skips_full_subscribers;
+use crate::{BodyCharge, NoMemory};
+use hikyaku_queue::Overflow;
 use hikyaku_queue::{EmitRoute, QueueId};
 use hikyaku_sns::message::Message;
 use hikyaku_sns::publication::{Occasion, Publication};
@@ -39,6 +43,13 @@ impl Resolution<'_> {
             .await
             .ok_or(Fault::Missing)?;
         let topic_arn = self.routing.canonical_arn(delivery.sender, delivery.target);
+        let mut memory = BodyCharge::default();
+        let charged = memory.grow_to(
+            self.routing.node,
+            self.routing.source.tenant,
+            plan.subscriptions.len() * ROUTE_BYTES,
+        );
+        charged.map_err(|NoMemory| RoutingError::NoMemory)?;
         let fan_out = self.fan_out(&plan, &topic_arn, &message).await?;
         self.routed.has_unresolved_target |= fan_out.has_unresolved_queue;
         self.routed.emission.matched.push(delivery.id);
@@ -64,6 +75,10 @@ impl Resolution<'_> {
         let body = self
             .bodies
             .add_publication(publication.encode(), size_bytes)?;
+        let overflow = Overflow {
+            may_skip: self.overflow.may_skip || skips_full_subscribers(self.routing.node, &topic),
+            ..self.overflow
+        };
         for subscriber in fan_out.subscribers {
             self.routed
                 .emission
@@ -73,6 +88,7 @@ impl Resolution<'_> {
                     body,
                     target: route.target,
                     dead_letter: route.dead_letter,
+                    overflow,
                 }));
         }
         Ok(())

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::{Allowances, Copies, FullSubscriber};
 use hikyaku_queue::Target;
 use hikyaku_sns::publication::{Format, Publication, Recipient};
 
@@ -12,6 +13,40 @@ use super::render::size_bytes;
 const SIGNATURE_BYTES: u64 = 560;
 
 impl FanOut {
+    /// Admits all copies of these messages, or none. Each counts with its delivered size, or with its message's
+    /// `waiting_sizes` if that is more.
+    pub fn admit(
+        &mut self,
+        allowances: &mut Allowances<'_>,
+        (unsigned, is_fifo): (&[Publication<'_>], bool),
+        waiting_sizes: &[usize],
+    ) -> Result<(), FullSubscriber> {
+        let mut sizes = BTreeMap::new();
+        for subscriber in &mut self.subscribers {
+            for route in &mut subscriber.routes {
+                let Some(target) = route.target.as_ref().ok().or(route.dead_letter.as_ref()) else {
+                    continue;
+                };
+                let positions =
+                    (0..unsigned.len()).filter(|position| route.messages >> position & 1 == 1);
+                let bytes = positions.map(|position| {
+                    let size = sizes.entry((position, target.format, target.is_buffer));
+                    let delivered = *size
+                        .or_insert_with(|| delivered_bytes(&unsigned[position], target, is_fifo));
+                    delivered.max(waiting_sizes[position] as u64)
+                });
+                allowances.admit(Copies {
+                    id: subscriber.id,
+                    bytes: bytes.sum(),
+                    target: &mut route.target,
+                    dead_letter: &mut route.dead_letter,
+                    overflow: route.overflow,
+                })?;
+            }
+        }
+        Ok(())
+    }
+
     /// The number of copies of the message at `position`, and their total size in bytes once they are delivered.
     pub fn copies_of(
         &self,

@@ -27,8 +27,22 @@ const PAUSE_RATIO: f64 = 0.5;
 #[derive(Default)]
 pub struct CpuSlots {
     shared: OnceLock<Semaphore>,
-    /// The tenants that have a job in line, or had one lately.
-    tenants: Mutex<HashMap<TenantId, Arc<Semaphore>>>,
+    tenants: TenantSlots,
+}
+
+/// One slot for each thread of the runtime, for every tenant that has a job in line or had one lately.
+#[derive(Default)]
+pub(super) struct TenantSlots(Mutex<HashMap<TenantId, Arc<Semaphore>>>);
+
+impl TenantSlots {
+    pub fn of(&self, tenant: TenantId) -> Arc<Semaphore> {
+        let mut tenants = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if !tenants.contains_key(&tenant) {
+            tenants.retain(|_, own| Arc::strong_count(own) > 1);
+        }
+        let new = || Arc::new(Semaphore::new(Handle::current().metrics().num_workers()));
+        Arc::clone(tenants.entry(tenant).or_insert_with(new))
+    }
 }
 
 impl CpuSlots {
@@ -65,7 +79,7 @@ impl CpuSlots {
     ) -> Vec<T> {
         let slots = Handle::current().metrics().num_workers();
         let shared = self.shared.get_or_init(|| Semaphore::new(slots));
-        let own = self.slots_of(tenant, slots);
+        let own = self.tenants.of(tenant);
         let permits = if is_contended && slots > 1 { 2 } else { 1 };
         // Held throughout, which bounds the memory of the jobs that have begun.
         let _own = own.acquire_many(permits).await;
@@ -90,15 +104,6 @@ impl CpuSlots {
                 false => yield_now().await,
             }
         }
-    }
-
-    fn slots_of(&self, tenant: TenantId, slots: usize) -> Arc<Semaphore> {
-        let mut tenants = self.tenants.lock().unwrap_or_else(PoisonError::into_inner);
-        if !tenants.contains_key(&tenant) {
-            tenants.retain(|_, own| Arc::strong_count(own) > 1);
-        }
-        let own = tenants.entry(tenant);
-        Arc::clone(own.or_insert_with(|| Arc::new(Semaphore::new(slots))))
     }
 }
 

@@ -2,8 +2,10 @@
 
 use std::sync::Arc;
 
+use super::memory_slots::PARSED_BYTES;
 use hikyaku_cluster::Node;
 use hikyaku_metadata::{QueueRecord, TenantId};
+use hikyaku_queue::Overflow;
 use hikyaku_queue::{Destination, Failure, Route, Subscriber, Target};
 use hikyaku_sns::endpoint::Protocol;
 use hikyaku_sns::filter::FilterInput;
@@ -63,6 +65,18 @@ impl FanOut {
         messages: &[&Message<'_>],
     ) -> Self {
         let node = &*delivery.node;
+        let has_filter = subscriptions
+            .iter()
+            .any(|planned| matches!(planned.filter, Ok(Some(_))));
+        let text_bytes: usize = messages
+            .iter()
+            .filter(|_| has_filter)
+            .map(|message| message.size_bytes)
+            .sum();
+        let _memory = delivery
+            .filter_memory
+            .enter(tenant, text_bytes * PARSED_BYTES)
+            .await;
         let mut matcher = Matcher::new(node, &delivery.queues, topic_arn, messages);
         let step = |index: usize| matcher.subscriber(&subscriptions[index]);
         let slots = &delivery.filter_slots;
@@ -71,6 +85,29 @@ impl FanOut {
             subscribers,
             has_unresolved_queue: matcher.has_unresolved_queue,
         }
+    }
+
+    /// Lets full subscribers be skipped.
+    pub fn allow_skips(&mut self) {
+        for route in self
+            .subscribers
+            .iter_mut()
+            .flat_map(|subscriber| &mut subscriber.routes)
+        {
+            route.overflow.may_skip = true;
+        }
+    }
+
+    /// Every queue that may get a copy.
+    pub fn receivers(&self) -> Vec<Target> {
+        let routes = self
+            .subscribers
+            .iter()
+            .flat_map(|subscriber| &subscriber.routes);
+        routes
+            .flat_map(|route| route.target.iter().chain(&route.dead_letter))
+            .copied()
+            .collect()
     }
 
     fn routes_of(&self, position: usize) -> impl Iterator<Item = &Route> {
@@ -181,6 +218,7 @@ impl<'a> Matcher<'a> {
                     messages: bit,
                     target,
                     dead_letter,
+                    overflow: Overflow::default(),
                 }),
             }
         }

@@ -3,6 +3,7 @@
 mod copies;
 mod cpu_slots;
 pub(crate) mod fan_out;
+pub(crate) mod memory_slots;
 pub(crate) mod plans;
 pub(crate) mod queue_access;
 pub mod records;
@@ -22,6 +23,7 @@ use hikyaku_metadata::TenantId;
 use hikyaku_records::Records;
 
 use self::cpu_slots::CpuSlots;
+use self::memory_slots::MemorySlots;
 use self::plans::Plan;
 use self::queue_access::QueueAccess;
 use self::signer::{EnvelopeSigner, SigningKeys};
@@ -41,6 +43,8 @@ pub struct Delivery {
     pub(crate) records: Arc<Records>,
     pub(crate) relays: Relays,
     pub(crate) firing: Firing,
+    /// The configured limit on the stored bytes of each tenant.
+    pub(crate) stored_bytes_max: Option<u64>,
     /// The settings.
     pub config: TopicConfig,
     /// The parsed subscriptions of each topic.
@@ -56,6 +60,10 @@ pub struct Delivery {
     pub signing_slots: CpuSlots,
     /// For publishes whose filters take long.
     pub filter_slots: CpuSlots,
+    /// For parsed events, and lists of schedules.
+    pub event_memory: MemorySlots,
+    /// For messages that are parsed for filters. An event may need these too.
+    pub(crate) filter_memory: MemorySlots,
     /// Posts to HTTP subscriptions.
     pub client: Client,
     pub(crate) webhook_budget: Budget,
@@ -74,8 +82,8 @@ pub struct TopicConfig {
     pub allowed_networks: Vec<Network>,
     /// The most messages that may wait for one subscription in one partition.
     pub backlog_messages: u32,
-    /// How long a full tenant keeps inherited bytes above its limit while they do not shrink, in ms.
-    pub inherited_grace_ms: u64,
+    /// The memory for large parsed events, and as much again for large parsed messages, in bytes.
+    pub parsed_bytes: usize,
     /// Whether a publish waits briefly until its messages are in the subscribed queues.
     pub await_delivery: bool,
     /// What HTTP subscriptions may hold.
@@ -90,8 +98,7 @@ impl Default for TopicConfig {
             require_queue_policy: false,
             allowed_networks: Vec::new(),
             backlog_messages: 1_000_000,
-            // Longer than the restart of a consumer.
-            inherited_grace_ms: 300_000,
+            parsed_bytes: 128 << 20,
             await_delivery: false,
             webhooks: WebhookConfig::default(),
         }
@@ -110,7 +117,8 @@ impl Delivery {
     ) -> Self {
         let node = Arc::clone(records.node());
         Self {
-            relays: Relays::new(node.router().routes().len(), stored_bytes_max),
+            relays: Relays::new(node.router().routes().len()),
+            stored_bytes_max,
             firing: Firing::default(),
             node,
             records,
@@ -119,6 +127,8 @@ impl Delivery {
             events_without_bus: AtomicU64::default(),
             signing_slots: CpuSlots::default(),
             filter_slots: CpuSlots::default(),
+            event_memory: MemorySlots::new(config.parsed_bytes),
+            filter_memory: MemorySlots::new(config.parsed_bytes),
             queues: QueueAccess {
                 policies,
                 requires_policy: config.require_queue_policy,

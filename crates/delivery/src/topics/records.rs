@@ -1,6 +1,10 @@
 //! Topics and subscriptions as SNS sees them, from and to their records in the metadata.
 
+use std::collections::BTreeMap;
+
 use hikyaku_aws::arn::AccountId;
+use hikyaku_cluster::Node;
+use hikyaku_metadata::AttributeError;
 use hikyaku_metadata::{Attributes, Feature, QueueRecord, SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::{DeduplicationScope, ExtensionTag, QueueOptions};
 use hikyaku_sns::archive::{self, ARCHIVE_POLICY};
@@ -9,17 +13,23 @@ use hikyaku_sns::delivery_policy::DeliveryPolicy;
 use hikyaku_sns::endpoint::Protocol;
 use hikyaku_sns::message::TopicFacts;
 use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
-use hikyaku_sns::topic_attributes::{STORED, TopicAttributes};
+use hikyaku_sns::topic_attributes::check_on_full_subscriber;
+use hikyaku_sns::topic_attributes::{ON_FULL_SUBSCRIBER, SKIP, STORED, TopicAttributes};
 
 use crate::webhooks::endpoint::redacted;
 
 /// The number of the tag of the first attribute in a topic's descriptor.
 const FIRST_TAG: u8 = 16;
 
+const ON_FULL_SUBSCRIBER_TAG: ExtensionTag = ExtensionTag::new(Feature::FullSubscribers, 64);
+
 fn tags() -> impl Iterator<Item = (&'static str, ExtensionTag)> {
     let numbered = STORED.into_iter().zip(FIRST_TAG..);
     let tags = numbered.map(|(name, number)| (name, ExtensionTag::new(Feature::Topics, number)));
-    tags.chain([(ARCHIVE_POLICY, QueueOptions::ARCHIVE_POLICY)])
+    tags.chain([
+        (ARCHIVE_POLICY, QueueOptions::ARCHIVE_POLICY),
+        (ON_FULL_SUBSCRIBER, ON_FULL_SUBSCRIBER_TAG),
+    ])
 }
 
 /// The attributes that were set on a topic.
@@ -57,6 +67,37 @@ pub fn to_metadata(change: &TopicAttributes) -> Attributes {
             .set(QueueOptions::HISTORY, Some(value.into_bytes()));
     }
     attributes
+}
+
+/// Whether a topic or bus accepts a message although a subscriber is full. A topic's attribute overrides its tag.
+pub fn skips_full_subscribers(node: &Node, source: &QueueRecord) -> bool {
+    let tag = || source.tags.get(ON_FULL_SUBSCRIBER).map(String::as_str);
+    source
+        .descriptor
+        .extensions
+        .text(ON_FULL_SUBSCRIBER_TAG)
+        .or_else(tag)
+        == Some(SKIP)
+        && node
+            .catalogue()
+            .formats()
+            .supports(Feature::FullSubscribers)
+}
+
+/// Checks the tag that sets `Hikyaku.OnFullSubscriber`, if it is among these. The error is for the client.
+pub async fn check_tags(node: &Node, tags: &BTreeMap<String, String>) -> Result<(), String> {
+    let Some(value) = tags.get(ON_FULL_SUBSCRIBER) else {
+        return Ok(());
+    };
+    check_on_full_subscriber(value)?;
+    let level = Feature::FullSubscribers.level();
+    match node.wait_for_level(level).await {
+        true => Ok(()),
+        false => Err(format!(
+            "{ON_FULL_SUBSCRIBER}: {}",
+            AttributeError::RequiresLevel(level)
+        )),
+    }
 }
 
 /// What a topic requires of a message.

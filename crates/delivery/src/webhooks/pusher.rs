@@ -253,7 +253,7 @@ impl Pusher {
         if queue.tenant != self.buffer.tenant
             && !self
                 .delivery
-                .admit_delivery(&queue, message.size_bytes)
+                .admit_dead_letter(&queue, message.size_bytes)
                 .await
         {
             return None;

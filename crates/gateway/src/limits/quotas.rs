@@ -3,6 +3,7 @@
 
 use std::num::NonZeroU64;
 
+use hikyaku_delivery::FullSubscriber;
 use hikyaku_metadata::{Limit, TenantId};
 
 use crate::context::RequestContext;
@@ -83,4 +84,17 @@ pub(crate) async fn admit_messages<A, G>(
     };
     let admitted = node.admit_bytes(owner, sizes, quota.value).await;
     admitted.into_iter().map(|it| it.map_err(reject)).collect()
+}
+
+/// The limit of `owner`, if that is why a subscriber of its topic or bus is full. For another tenant's, it counts the rejection.
+pub(crate) fn own_storage_exceeded<A, G>(
+    context: &RequestContext<'_, A, G>,
+    full: FullSubscriber,
+    owner: TenantId,
+) -> Option<QuotaExceeded> {
+    if full.tenant? != owner {
+        context.delivery.count_throttled();
+        return None;
+    }
+    storage_quota(context, owner).map(QuotaExceeded::StoredBytes)
 }

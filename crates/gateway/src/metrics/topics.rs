@@ -30,6 +30,7 @@ pub(super) fn write(page: &mut String, delivery: &Delivery) {
         counter hikyaku_topic_throttled_total "Publishes rejected because the backlog of a subscription is full." => counts.throttled;
         counter hikyaku_topic_deliveries_total[outcome] "Published messages by their outcome for each subscription." => deliveries;
         counter hikyaku_topic_dropped_total "Denied and failed deliveries that had no dead-letter queue." => counts.dropped;
+        counter hikyaku_topic_skipped_total "Copies that partitions skipped for full subscribers while this node led them." => node.skipped_copies();
         gauge hikyaku_background_jobs "Batches of deliveries and steps of replays that wait for their tenant's turn." => background.waiting;
         counter hikyaku_background_wait_seconds_total "Time that deliveries and replays have waited for their tenant's turn." =>
             background.waited.as_secs_f64();

@@ -119,6 +119,7 @@ pub(super) fn deliveries(status: SubscriptionStatus) -> Deliveries {
         delivered: status.counts.delivered,
         failed: status.counts.denied + status.counts.failed,
         dead_lettered: status.counts.dead_lettered,
+        skipped: status.counts.skipped,
         backlog: status.waiting,
         last_error: status
             .last_failure

@@ -142,6 +142,7 @@ fn describe_subscription(
         denied: counts.denied,
         failed: counts.failed,
         dead_lettered: counts.dead_lettered,
+        skipped: counts.skipped,
         backlog,
         last_error: status
             .and_then(|it| it.last_failure)

@@ -61,7 +61,7 @@ pub(super) async fn test(request: TestEvent, call: &Operator<'_>) -> Result<Test
     };
     let previews = Routing::new(call.delivery, &bus).preview(&json).await;
     let previews = previews.map_err(|error| match error {
-        RoutingError::Unavailable => SqsError::service_unavailable(),
+        RoutingError::Unavailable | RoutingError::NoMemory => SqsError::service_unavailable(),
         RoutingError::Unreadable => unreadable(),
         RoutingError::TooLarge | RoutingError::TooExpensive => invalid(error.to_string()),
     })?;

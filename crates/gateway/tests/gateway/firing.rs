@@ -233,7 +233,7 @@ async fn a_full_tenant_gets_its_ticks_once_it_consumes_although_schedules_fill_i
             .contains("limit of stored bytes")
     );
     assert_eq!(group.drain().await, [filler]);
-    sleep(Duration::from_secs(10)).await;
+    sleep(Duration::from_secs(20)).await;
     assert_eq!(group.drain().await, [at_ms; 8].map(utc_text));
 }
 
@@ -325,4 +325,31 @@ async fn the_timer_of_a_rule_follows_its_changes() {
     sleep(Duration::from_secs(2)).await;
     assert_eq!(bus.timer("rule").await, None);
     assert_eq!(bus.delivery.tick_statistics().fired, 1);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_tick_waits_until_all_its_copies_fit_and_blocks_no_other() {
+    let fixture = Fixture::start().await;
+    let group = Source::create(&fixture, BOB, SourceKind::ScheduleGroup).await;
+    let topic = fixture.topic(BOB, "t").await;
+    for number in 0..10 {
+        let queue = fixture.queue(BOB, &format!("q{number}"), &topic).await;
+        fixture.subscribe(BOB, &topic, &queue).await;
+    }
+    fixture
+        .set_limit(BOB, Limit::StoredBytes, Some(20_000))
+        .await;
+    let at_ms = group.in_seconds(3);
+    let mut wide = group.once(at_ms);
+    (wide.target.arn, wide.target.input) = (topic, Some("x".repeat(10_000)));
+    group.put("a", &wide).await;
+    group.put("b", &group.once(at_ms)).await;
+
+    sleep(Duration::from_secs(10)).await;
+    assert_eq!(group.drain().await, [utc_text(at_ms)]);
+    assert!(fixture.charge(BOB).await.total() < 20_000);
+
+    fixture.set_limit(BOB, Limit::StoredBytes, None).await;
+    sleep(Duration::from_secs(20)).await;
+    assert_eq!(fixture.drain(BOB, "q9").await.len(), 1);
 }

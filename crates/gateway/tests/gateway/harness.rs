@@ -25,6 +25,7 @@ const PIPE_BYTES: usize = 64 << 10;
 
 /// The settings that a test may change.
 pub struct Setup {
+    pub disk: Arc<SimDisk>,
     pub log: LogConfig,
     pub memory_bytes: usize,
     pub cooldown_ms: Option<u64>,
@@ -38,6 +39,7 @@ pub struct Setup {
 impl Default for Setup {
     fn default() -> Self {
         Self {
+            disk: Arc::new(SimDisk::new(1)),
             log: LogConfig::small(),
             memory_bytes: 1 << 30,
             cooldown_ms: None,
@@ -103,7 +105,7 @@ impl TestServer {
     }
 
     pub async fn start_as(setup: Setup) -> Self {
-        let mut builder = NodeBuilder::standalone(&Arc::new(SimDisk::new(1)));
+        let mut builder = NodeBuilder::standalone(&setup.disk);
         builder.log = setup.log;
         builder.clock = setup.clock;
         builder.settings.memory_bytes = setup.memory_bytes;

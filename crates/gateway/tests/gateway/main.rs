@@ -14,6 +14,7 @@ mod guards;
 mod harness;
 mod large_batches;
 mod limits;
+mod memory_pressure;
 mod message_metrics;
 mod messages;
 mod move_permissions;

@@ -385,7 +385,12 @@ async fn a_replay_waits_for_room_and_the_history_is_trimmed_afterwards() {
     let queues = Queues::start("jobs", json!({ "Hikyaku.HistorySeconds": "20" })).await;
     queues.send_numbers(10).await;
     queues.drain("jobs").await;
-    queues.0.set_limit(ALICE, Limit::StoredBytes, Some(5)).await;
+    let ballast = json!({ "QueueUrl": "copies", "MessageBody": "x".repeat(10) });
+    queues.0.operate(ALICE, "SendMessage", ballast).await;
+    queues
+        .0
+        .set_limit(ALICE, Limit::StoredBytes, Some(15))
+        .await;
     sleep(REPORTED).await;
     queues.start_to_copies(json!({})).await;
     sleep(REPORTED).await;
@@ -398,7 +403,7 @@ async fn a_replay_waits_for_room_and_the_history_is_trimmed_afterwards() {
 
     queues.0.set_limit(ALICE, Limit::StoredBytes, None).await;
     assert_eq!(queues.ended("jobs").await["Status"], "Completed");
-    assert_eq!(queues.drain("copies").await.len(), 10);
+    assert_eq!(queues.drain("copies").await.len(), 1 + 10);
     assert_eq!(queues.stored_bytes().await, 0);
     let now_ms = queues.0.0.node.clock().wall_ms();
     let start_ms = queues.describe("jobs").await["HistoryStartMs"].as_u64();
@@ -494,13 +499,13 @@ async fn a_history_that_fills_the_limit_is_replayed_and_a_delay_shows_its_reason
     queues.drain("jobs").await;
     queues
         .0
-        .set_limit(ALICE, Limit::StoredBytes, Some(4_000))
+        .set_limit(ALICE, Limit::StoredBytes, Some(2_000))
         .await;
     sleep(REPORTED).await;
     queues.start_to_copies(json!({})).await;
     sleep(Duration::from_secs(50)).await;
     let replay = queues.describe("jobs").await["Replay"].take();
-    assert_eq!(progress(&replay), json!(["Running", 4, 2]));
+    assert_eq!(progress(&replay), json!(["Running", 1, 5]));
     assert!(
         replay["DelayReason"]
             .to_string()
@@ -508,7 +513,10 @@ async fn a_history_that_fills_the_limit_is_replayed_and_a_delay_shows_its_reason
         "{replay}"
     );
 
-    queues.drain("copies").await;
+    for _ in 0..5 {
+        assert_eq!(queues.drain("copies").await.len(), 1);
+        sleep(Duration::from_secs(5)).await;
+    }
     let replay = queues.ended("jobs").await;
     assert_eq!(progress(&replay), json!(["Completed", 6, 0]));
     assert!(replay["DelayReason"].is_null());

@@ -179,7 +179,7 @@ async fn the_dead_letter_queue_takes_the_overflow_and_the_backlog_of_a_deleted_q
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_backlog_counts_for_the_bus_until_its_target_is_removed() {
+async fn a_backlog_counts_for_its_receiver_even_after_its_target_is_removed() {
     let (fixture, full) = with_full_queue().await;
     let inner = fixture
         .events(ALICE, "CreateEventBus", json!({ "Name": "inner" }))
@@ -197,15 +197,15 @@ async fn a_backlog_counts_for_the_bus_until_its_target_is_removed() {
     let charges = async || {
         (
             fixture.charge(ALICE).await.backlog,
-            fixture.charge(BOB).await.inherited,
+            fixture.charge(BOB).await.backlog,
         )
     };
 
-    assert_eq!(charges().await, (10, 0));
-    for (bus, expected) in [("default", (5, 5)), ("inner", (0, 10))] {
+    assert_eq!(charges().await, (0, 10));
+    for bus in ["default", "inner"] {
         let members = json!({ "EventBusName": bus, "Rule": "r", "Ids": ["t"] });
         fixture.events(ALICE, "RemoveTargets", members).await;
-        assert_eq!(charges().await, expected);
+        assert_eq!(charges().await, (0, 10));
     }
 }
 
@@ -217,7 +217,7 @@ async fn each_copy_is_metered_and_counts_towards_the_storage_limit() {
     let targets = ["a", "b", "c"].map(|id| json!({ "Id": id, "Arn": arn, "Input": input }));
     rule(&fixture, "default", "r", json!(targets)).await;
     fixture
-        .set_limit(ALICE, Limit::StoredBytes, Some(5_000))
+        .set_limit(ALICE, Limit::StoredBytes, Some(2_900))
         .await;
     sleep(SETTLED).await;
 
@@ -406,5 +406,77 @@ async fn an_event_for_a_missing_bus_is_counted() {
     assert_eq!(
         fixture.metric("hikyaku_events_without_bus_total").await,
         1.0
+    );
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_full_target_is_named_until_it_is_pointed_at_a_healthy_queue() {
+    let (fixture, full) = with_full_queue().await;
+    rule(
+        &fixture,
+        "default",
+        "r",
+        json!([{ "Id": "t", "Arn": full }]),
+    )
+    .await;
+    for _ in 0..20 {
+        put(&fixture, &["r"]).await;
+    }
+    let entries = json!({ "Entries": [{ "Source": "r", "DetailType": "d", "Detail": "{}" }] });
+    let output = fixture.events(ALICE, "PutEvents", entries).await;
+    let message = output["Entries"][0]["ErrorMessage"].as_str().unwrap();
+    assert!(
+        message.contains(&format!("{}:full is full", BOB.tenant)),
+        "{message}"
+    );
+
+    let free = queue(&fixture, ALICE, "free").await;
+    rule(
+        &fixture,
+        "default",
+        "r",
+        json!([{ "Id": "t", "Arn": free }]),
+    )
+    .await;
+
+    assert_eq!(put(&fixture, &["r"]).await, [""]);
+    assert_eq!(fixture.drain(ALICE, "free").await.len(), 1);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_tagged_bus_skips_a_target_whose_backlog_is_full() {
+    let (fixture, full) = with_full_queue().await;
+    let free = queue(&fixture, ALICE, "free").await;
+    rule(
+        &fixture,
+        "default",
+        "r",
+        json!([{ "Id": "full", "Arn": full }, { "Id": "free", "Arn": free }]),
+    )
+    .await;
+    let bus = format!(
+        "arn:aws:events:us-east-1:{}:event-bus/default",
+        ALICE.tenant
+    );
+    let tag = |value| json!({ "ResourceARN": bus, "Tags": [{ "Key": "Hikyaku.OnFullSubscriber", "Value": value }] });
+    fixture
+        .try_events(ALICE, "TagResource", tag("Drop"))
+        .await
+        .unwrap_err();
+    fixture.events(ALICE, "TagResource", tag("Skip")).await;
+
+    for _ in 0..6 {
+        assert_eq!(put(&fixture, &["r"]).await, [""]);
+    }
+
+    assert_eq!(fixture.drain(ALICE, "free").await.len(), 6);
+    let status = &statistics_of(&fixture, "default").await.rules["r"].targets["full"];
+    assert!(
+        status.counts.skipped >= 2 && status.counts.skipped + status.waiting == 6,
+        "{status:?}"
+    );
+    assert_eq!(
+        fixture.metric("hikyaku_topic_skipped_total").await,
+        status.counts.skipped as f64
     );
 }

@@ -251,3 +251,23 @@ async fn a_gateway_whose_clock_is_ahead_skips_no_tick() {
     sleep(Duration::from_secs(5)).await;
     assert_eq!(fixture.drain(ALICE, "q").await, ["m"]);
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn concurrent_creations_reach_the_limit_exactly() {
+    let fixture = Fixture::start().await;
+    fixture.set_limit(BOB, Limit::Schedules, Some(3)).await;
+
+    let create = async |number| {
+        call(
+            &fixture,
+            BOB,
+            &format!("POST /schedules/s{number}"),
+            json!({}),
+        )
+        .await
+    };
+    let outcomes = join_all((0..24).map(create)).await;
+
+    let count = |outcome| outcomes.iter().filter(|code| *code == outcome).count();
+    assert_eq!((count(OK), count(OVER_QUOTA)), (3, 21));
+}

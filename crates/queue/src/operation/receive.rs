@@ -67,10 +67,22 @@ pub(super) fn apply(
         && let Some(id) = attempt_id
         && !deliveries.is_empty()
     {
+        if context.level.supports(Feature::BoundedAttempts) {
+            forget_finished(fifo, now);
+        }
         fifo.attempts
             .remember(id, now, context.request, &deliveries);
     }
     Reply::Received(deliveries)
+}
+
+fn forget_finished(fifo: &mut Fifo, now: u64) {
+    let expendable = fifo.attempts.expendable();
+    let finished: Vec<_> = expendable
+        .filter(|id| still_in_flight(fifo, id, now).is_none())
+        .cloned()
+        .collect();
+    finished.iter().for_each(|id| fifo.attempts.forget(id));
 }
 
 /// Takes messages of a standard queue, those of a lower priority only when no higher one is left.

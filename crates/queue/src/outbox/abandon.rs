@@ -44,7 +44,11 @@ impl Outboxes {
         statistics.is_some_and(|statistics| statistics.backlog.messages > 0)
     }
 
-    fn subscription(&self, topic: QueueId, id: SubscriptionId) -> Option<&SubscriptionStatistics> {
+    pub(super) fn subscription(
+        &self,
+        topic: QueueId,
+        id: SubscriptionId,
+    ) -> Option<&SubscriptionStatistics> {
         self.topics.get(&topic)?.subscriptions.get(&id)
     }
 

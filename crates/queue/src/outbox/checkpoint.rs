@@ -85,4 +85,41 @@ impl Outboxes {
 fields! { Item { number, body, topic, subscription, size_bytes, format, purpose } }
 fields! { TopicStatistics { published, is_deleted, subscriptions; backlog } }
 fields! { SubscriptionStatistics { counts, last_failure, dead_letter; backlog, dead_letters } }
-fields! { DeliveryCounts { delivered, filtered, denied, failed, dead_lettered } }
+
+/// No count reaches it. In the place of the first, it announces that the skipped copies precede the others.
+const SKIPPED_MARKER: u64 = u64::MAX;
+
+impl Coded for DeliveryCounts {
+    fn write(&self, writer: &mut Writer) {
+        if self.skipped > 0 {
+            (SKIPPED_MARKER, self.skipped).write(writer);
+        }
+        for count in [
+            self.delivered,
+            self.filtered,
+            self.denied,
+            self.failed,
+            self.dead_lettered,
+        ] {
+            writer.number(count);
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>, what: &'static str) -> Result<Self, DecodeError> {
+        let (skipped, delivered) = match reader.number(what)? {
+            SKIPPED_MARKER => match Coded::read(reader, what)? {
+                (0, _) => return Err(DecodeError::Impossible(what)),
+                counts => counts,
+            },
+            delivered => (0, delivered),
+        };
+        Ok(Self {
+            skipped,
+            delivered,
+            filtered: reader.number("filtered")?,
+            denied: reader.number("denied")?,
+            failed: reader.number("failed")?,
+            dead_lettered: reader.number("dead_lettered")?,
+        })
+    }
+}

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::Coded;
+
 use crate::coded::{fields, variants};
 use crate::ids::{PartitionId, QueueId, SubscriptionId};
 use crate::send_message::SendMessage;
@@ -40,6 +43,17 @@ pub struct Route {
     pub target: Result<Target, Failure>,
     /// Where they go instead, after a failure or while the backlog is full.
     pub dead_letter: Option<Target>,
+    /// What else applies while the backlog is full.
+    pub overflow: Overflow,
+}
+
+/// How a route treats a full subscriber. All but the default need [`Feature::FullSubscribers`](crate::Feature).
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Overflow {
+    /// Whether a copy without room is skipped. Otherwise its publish or event is rejected.
+    pub may_skip: bool,
+    /// Whether the receiving tenant has no memory left, so that a short backlog counts as full.
+    pub is_memory_short: bool,
 }
 
 /// A queue that gets published messages.
@@ -84,7 +98,7 @@ pub enum Failure {
     /// The queue needs a policy that allows the topic, and has none.
     #[error("the queue has no policy that allows sqs:SendMessage from this topic")]
     Denied,
-    /// Too many messages wait for the subscriber.
+    /// Too many messages wait for the subscriber. A route with this failure and no dead-letter queue is skipped.
     #[error("the subscription's backlog is full")]
     BacklogFull,
     /// The dead-letter queue was deleted.
@@ -135,6 +149,16 @@ pub struct Report {
     pub error: Option<String>,
 }
 
+impl Publish {
+    pub(crate) fn has_overflow(&self) -> bool {
+        let mut routes = self
+            .subscribers
+            .iter()
+            .flat_map(|subscriber| &subscriber.routes);
+        routes.any(|route| route.overflow != Overflow::default())
+    }
+}
+
 impl Report {
     /// A report of nothing.
     pub fn new(subscription: SubscriptionId) -> Self {
@@ -150,7 +174,24 @@ impl Report {
 
 fields! { Publish { messages, subscribers, backlog_max, is_current } }
 fields! { Subscriber { id, filtered, routes } }
-fields! { Route { messages, target, dead_letter } }
+/// Precedes a flag, from whose 0 and 1 its byte differs. The default takes no byte.
+impl Coded for Overflow {
+    fn write(&self, writer: &mut Writer) {
+        if *self != Self::default() {
+            writer.byte(1 + u8::from(self.may_skip) + 2 * u8::from(self.is_memory_short));
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>, _: &'static str) -> Result<Self, DecodeError> {
+        let bits = (1..=3).find(|bits| reader.skips(1 + bits)).unwrap_or(0);
+        Ok(Self {
+            may_skip: bits & 1 != 0,
+            is_memory_short: bits & 2 != 0,
+        })
+    }
+}
+
+fields! { Route { messages, target, overflow, dead_letter } }
 fields! { Target { destination, format, is_buffer } }
 fields! { Destination { queue, partition } }
 fields! { Deliver { source, messages, capacity } }

@@ -1,5 +1,7 @@
 //! The command that stores the events of a bus and the ticks of timers for their targets.
 
+use super::commands::Overflow;
+
 use super::commands::{Failure, Target};
 use crate::coded::{fields, variants};
 use crate::ids::SubscriptionId;
@@ -41,6 +43,8 @@ pub struct EmitRoute {
     pub target: Result<Target, Failure>,
     /// Where the copy goes instead, after a failure or while the backlog is full.
     pub dead_letter: Option<Target>,
+    /// What else applies while the backlog is full.
+    pub overflow: Overflow,
 }
 
 /// Why an event was not stored.
@@ -61,6 +65,11 @@ pub enum EmitError {
 }
 
 impl Emit {
+    pub(crate) fn has_overflow(&self) -> bool {
+        let mut routes = self.events.iter().flat_map(|event| &event.routes);
+        routes.any(|route| route.overflow != Overflow::default())
+    }
+
     /// How many bodies travel with it.
     pub fn body_count(&self) -> usize {
         self.events.iter().map(|event| event.body_sizes.len()).sum()
@@ -81,6 +90,6 @@ impl Emission {
 
 fields! { Emit { events, backlog_max, is_current } }
 fields! { Emission { guard, body_sizes, routes, matched } }
-fields! { EmitRoute { source, body, target, dead_letter } }
+fields! { EmitRoute { source, body, target, overflow, dead_letter } }
 
 variants!(EmitError { 1 => BacklogFull(source), 2 => Stale, 3 => Early, 4 => Repeated, });

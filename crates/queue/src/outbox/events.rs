@@ -1,13 +1,27 @@
 //! Appends the copies of an event to outboxes. Its bus or schedule group takes the place of a topic.
 
+use super::emit::EmitRoute;
+use super::room::BacklogLimit;
+
 use super::commands::{Purpose, Route};
 use super::emit::{Emission, EmitError};
-use super::{Item, Outboxes, has_no_room, is_full};
+use super::{Item, Outboxes};
 use crate::ids::{Name, PackedName, QueueId};
 
 /// An event names only the sources that it matches, so a partition cannot tell which have ended. It forgets those without a
 /// backlog whenever their number reaches a multiple of this, which keeps the cost per source constant.
 const IDLE_SOURCES_MAX: usize = 10_000;
+
+impl EmitRoute {
+    fn of_one_message(&self) -> Route {
+        Route {
+            messages: 1,
+            target: self.target.clone(),
+            dead_letter: self.dead_letter,
+            overflow: self.overflow,
+        }
+    }
+}
 
 impl Outboxes {
     /// Appends all copies of an event, or none. Its bodies have consecutive names from `first_body` on.
@@ -16,17 +30,16 @@ impl Outboxes {
         queue: QueueId,
         event: &Emission,
         first_body: Name,
-        backlog_max: u32,
+        limit: BacklogLimit,
         day_ms: u64,
     ) -> Result<(), EmitError> {
-        let totals = self.topics.entry(queue).or_default();
+        self.topics.entry(queue).or_default();
         for route in &event.routes {
-            if let Some(known) = totals.subscriptions.get(&route.source)
-                && has_no_room(known, &route.target, route.dead_letter, backlog_max)
-            {
+            if self.rejects((queue, route.source), &route.of_one_message(), limit) {
                 return Err(EmitError::BacklogFull(route.source));
             }
         }
+        let totals = self.topics.entry(queue).or_default();
         totals.published += 1;
         let sources_before = totals.subscriptions.len();
         for id in &event.matched {
@@ -45,15 +58,9 @@ impl Outboxes {
                 format: 0,
                 purpose: Purpose::Queue,
             };
-            // An earlier copy of this event may have filled the backlog, which must not drop this one.
-            let has_room = route.dead_letter.is_none()
-                || !is_full(self.statistics(queue, route.source).backlog, backlog_max);
-            let route = Route {
-                messages: 1,
-                target: route.target.clone(),
-                dead_letter: route.dead_letter,
-            };
-            self.route(item, &route, has_room, day_ms);
+            let route = route.of_one_message();
+            let room = self.room((queue, item.subscription), &route, limit);
+            self.route(item, &route, room, day_ms);
         }
         self.forget_idle_sources(queue, sources_before);
         Ok(())

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::commands::{Destination, Purpose};
+use super::statistics::Backlog;
+use crate::PartitionId;
+
+use super::commands::Destination;
 use crate::ids::{QueueId, SubscriptionId};
 
 /// The items of one subscription or replay in one outbox.
@@ -16,44 +19,58 @@ pub struct Flow {
     pub subscription: SubscriptionId,
 }
 
-/// The totals of a flow.
-#[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct FlowSize {
-    pub items: usize,
-    pub published_bytes: u64,
-    pub replayed_bytes: u64,
-}
-
 /// The flows that have items.
 #[derive(Debug, Default, Clone)]
-pub(super) struct Flows(BTreeMap<Flow, FlowSize>);
-
-impl FlowSize {
-    fn bytes_for(&mut self, purpose: Purpose) -> &mut u64 {
-        match purpose {
-            Purpose::Queue | Purpose::Buffer | Purpose::DeadLetter => &mut self.published_bytes,
-            Purpose::Replay => &mut self.replayed_bytes,
-        }
-    }
-}
+pub(super) struct Flows(BTreeMap<Flow, Backlog>);
 
 impl Flows {
-    pub fn add(&mut self, flow: Flow, purpose: Purpose, size_bytes: u32) {
-        let size = self.0.entry(flow).or_default();
-        size.items += 1;
-        *size.bytes_for(purpose) += u64::from(size_bytes);
+    pub fn add(&mut self, flow: Flow, size_bytes: u32) {
+        self.0.entry(flow).or_default().add(size_bytes);
     }
 
-    pub fn remove(&mut self, flow: Flow, purpose: Purpose, size_bytes: u32) {
-        let size = self.0.get_mut(&flow).expect("every item is in a flow");
-        size.items -= 1;
-        *size.bytes_for(purpose) -= u64::from(size_bytes);
-        if size.items == 0 {
+    pub fn remove(&mut self, flow: Flow, size_bytes: u32) {
+        let backlog = self.0.get_mut(&flow).expect("every item is in a flow");
+        backlog.remove(size_bytes);
+        if backlog.messages == 0 {
             self.0.remove(&flow);
         }
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (Flow, FlowSize)> {
-        self.0.iter().map(|(flow, size)| (*flow, *size))
+    pub fn iter(&self) -> impl Iterator<Item = (Flow, Backlog)> {
+        self.0.iter().map(|(flow, backlog)| (*flow, *backlog))
+    }
+
+    /// What waits for all partitions of a queue from one subscription. It visits no other subscription's flows.
+    pub fn to_queue(
+        &self,
+        (source, subscription): (QueueId, SubscriptionId),
+        queue: QueueId,
+    ) -> Backlog {
+        let first_from = |partition: u32| {
+            let first = Flow {
+                destination: Destination {
+                    queue,
+                    partition: PartitionId(partition),
+                },
+                source: QueueId(0),
+                subscription: SubscriptionId([0; 16]),
+            };
+            let (flow, _) = self.0.range(first..).next()?;
+            (flow.destination.queue == queue).then_some(flow.destination)
+        };
+        let outboxes = std::iter::successors(first_from(0), |last| {
+            first_from(last.partition.0.checked_add(1)?)
+        });
+        let own = outboxes.filter_map(|destination| {
+            self.0.get(&Flow {
+                destination,
+                source,
+                subscription,
+            })
+        });
+        own.fold(Backlog::default(), |sum, more| Backlog {
+            messages: sum.messages + more.messages,
+            bytes: sum.bytes + more.bytes,
+        })
     }
 }

@@ -13,16 +13,18 @@ mod discard;
 pub(crate) mod emit;
 mod events;
 pub(crate) mod flows;
+pub(crate) mod room;
 pub(crate) mod statistics;
 
 use std::collections::BTreeMap;
 
+use self::room::{BacklogLimit, Room, is_skipped};
 use crate::ids::{Name, PackedName, PartitionId, QueueId, SubscriptionId};
 use crate::messages::live_run::{LiveRun, collect_sorted};
 use crate::replay::ReplayItem;
 use crate::shared::SharedDeque;
 use commands::{Destination, Failure, Publish, Purpose, Report, Route, Target};
-use flows::{Flow, FlowSize, Flows};
+use flows::{Flow, Flows};
 use statistics::{
     Backlog, DeliveryCounts, StatisticsPage, SubscriptionStatistics, TopicStatistics,
 };
@@ -30,9 +32,6 @@ use statistics::{
 /// Numbers start from the wall-clock time, shifted by this many bits. So a source that lost part of its log, in a forced
 /// recovery or a restore from disk images, still issues numbers above every high-water mark.
 const TIME_SHIFT: u32 = 20;
-
-/// The most bytes that may wait for one subscription in one partition.
-const BACKLOG_BYTES_MAX: u64 = 1 << 30;
 
 /// The most subscriptions of a topic that reports create statistics for. Publishes remove those that have ended.
 const REPORTED_MAX: usize = 20_000;
@@ -116,6 +115,8 @@ pub struct Outboxes {
     /// The totals for the estimate of memory.
     item_count: usize,
     subscription_count: usize,
+    /// The copies that were skipped since the partition last took this count. It is not stored.
+    pub(crate) skipped: u64,
 }
 
 /// A published message that is not a duplicate.
@@ -162,7 +163,7 @@ impl Outboxes {
         topic.map(|it| it.page(after)).unwrap_or_default()
     }
 
-    pub(crate) fn flows(&self) -> impl Iterator<Item = (Flow, FlowSize)> {
+    pub(crate) fn flows(&self) -> impl Iterator<Item = (Flow, Backlog)> {
         self.flows.iter()
     }
 
@@ -174,14 +175,13 @@ impl Outboxes {
             + (self.topics.len() + self.subscription_count) * STATISTICS_BYTES
     }
 
-    /// The parts of [`Self::bytes`] that topics hold. The items of a deleted topic count for their queues.
-    pub(crate) fn bytes_by_topic(&self) -> impl Iterator<Item = (QueueId, usize)> {
+    /// The parts of [`Self::bytes`] by queue: items count for the queue that they wait for, and statistics for their topic.
+    pub(crate) fn bytes_by_queue(&self) -> impl Iterator<Item = (QueueId, usize)> {
         let items = self.flows().map(|(flow, size)| {
-            let holder = match self.topics.get(&flow.source) {
-                Some(topic) if !topic.is_deleted => flow.source,
-                Some(_) | None => flow.destination.queue,
-            };
-            (holder, size.items * size_of::<Item>())
+            (
+                flow.destination.queue,
+                size.messages as usize * size_of::<Item>(),
+            )
         });
         let topics = self.topics.iter();
         items.chain(topics.map(|(id, topic)| (*id, topic.subscriptions.len() * STATISTICS_BYTES)))
@@ -235,36 +235,29 @@ impl Outboxes {
         }
     }
 
-    /// The first subscription that has no room for a message of this publish, not even among its dead letters.
-    pub(crate) fn first_full(&self, topic: QueueId, publish: &Publish) -> Option<SubscriptionId> {
-        let known = &self.topics.get(&topic)?.subscriptions;
-        let mut subscribers = publish.subscribers.iter();
-        let full = subscribers.find(|subscriber| {
-            known.get(&subscriber.id).is_some_and(|it| {
-                subscriber.routes.iter().any(|route| {
-                    has_no_room(it, &route.target, route.dead_letter, publish.backlog_max)
-                })
-            })
-        });
-        full.map(|subscriber| subscriber.id)
-    }
-
     /// Appends the items of a publish for which [`Self::first_full`] found room. `holding` is for ordered dead letters.
     pub(crate) fn publish(
         &mut self,
         topic: QueueId,
         publish: &Publish,
         accepted: &[Accepted],
-        holding: Option<Destination>,
+        (holding, limit): (Option<Destination>, BacklogLimit),
         day_ms: u64,
     ) {
         self.topics.entry(topic).or_default().published += accepted.len() as u64;
         let among = |mask: u32| accepted.iter().filter(move |it| it.bit & mask != 0);
+        let mut rooms = Vec::new();
         for subscriber in &publish.subscribers {
             let statistics = self.statistics(topic, subscriber.id);
             statistics.counts.filtered += among(subscriber.filtered).count() as u64;
-            let has_room = !is_full(statistics.backlog, publish.backlog_max);
-            for route in &subscriber.routes {
+            rooms.clear();
+            rooms.extend(
+                subscriber
+                    .routes
+                    .iter()
+                    .map(|route| self.room((topic, subscriber.id), route, limit)),
+            );
+            for (route, &room) in subscriber.routes.iter().zip(&rooms) {
                 for message in among(route.messages) {
                     let item = Item {
                         number: 0,
@@ -275,8 +268,10 @@ impl Outboxes {
                         format: 0,
                         purpose: Purpose::Queue,
                     };
-                    if !holding.is_some_and(|to| has_room && self.hold(item, route, to, day_ms)) {
-                        self.route(item, route, has_room, day_ms);
+                    if !holding.is_some_and(|to| {
+                        room == Room::Backlog && self.hold(item, route, to, day_ms)
+                    }) {
+                        self.route(item, route, room, day_ms);
                     }
                 }
             }
@@ -301,6 +296,9 @@ impl Outboxes {
             format: 0,
             purpose,
         };
+        if is_skipped(&message.target, message.dead_letter) {
+            return self.skip(item, day_ms);
+        }
         self.statistics(topic, subscription).dead_letter = message.dead_letter;
         match &message.target {
             Ok(target) => self.append(item, *target, purpose, day_ms),
@@ -330,7 +328,14 @@ impl Outboxes {
         }
     }
 
-    fn route(&mut self, item: Item, route: &Route, has_room: bool, day_ms: u64) {
+    fn route(&mut self, item: Item, route: &Route, room: Room, day_ms: u64) {
+        if is_skipped(&route.target, route.dead_letter)
+            || (room == Room::None && route.overflow.may_skip)
+        {
+            return self.skip(item, day_ms);
+        }
+        // An earlier copy of the same event may have filled the backlog, which must not drop this one.
+        let has_room = room == Room::Backlog || route.dead_letter.is_none();
         self.statistics(item.topic, item.subscription).dead_letter = route.dead_letter;
         match &route.target {
             Ok(target) if has_room => {
@@ -343,6 +348,13 @@ impl Outboxes {
             Ok(_) => self.fail(item, Failure::BacklogFull, route.dead_letter, day_ms),
             Err(failure) => self.fail(item, failure.clone(), route.dead_letter, day_ms),
         }
+    }
+
+    fn skip(&mut self, item: Item, day_ms: u64) {
+        self.skipped += 1;
+        let statistics = self.statistics(item.topic, item.subscription);
+        statistics.counts.skipped += 1;
+        statistics.last_failure = Some((day_ms, Failure::BacklogFull));
     }
 
     fn fail(&mut self, item: Item, failure: Failure, dead_letter: Option<Target>, day_ms: u64) {
@@ -376,7 +388,7 @@ impl Outboxes {
         statistics.backlog_for(item.purpose).add(item.size_bytes);
         let topic = self.topics.entry(item.topic).or_default();
         topic.backlog.add(item.size_bytes);
-        self.flows.add(item.flow(to), item.purpose, item.size_bytes);
+        self.flows.add(item.flow(to), item.size_bytes);
     }
 
     /// Removes the first item of an outbox if its number is at most `through`.
@@ -397,8 +409,7 @@ impl Outboxes {
         statistics.backlog_for(item.purpose).remove(item.size_bytes);
         let topic = self.topics.entry(item.topic).or_default();
         topic.backlog.remove(item.size_bytes);
-        self.flows
-            .remove(item.flow(to), item.purpose, item.size_bytes);
+        self.flows.remove(item.flow(to), item.size_bytes);
     }
 
     /// Removes the waiting copies of a queue's replays, and returns how many there were.
@@ -484,22 +495,4 @@ impl Outboxes {
             SubscriptionStatistics::default()
         })
     }
-}
-
-/// Whether a message fits neither into a subscription's backlog nor among its dead letters.
-fn has_no_room(
-    known: &SubscriptionStatistics,
-    target: &Result<Target, Failure>,
-    dead_letter: Option<Target>,
-    messages_max: u32,
-) -> bool {
-    let overflows = target.is_ok() && is_full(known.backlog, messages_max);
-    match dead_letter {
-        None => overflows,
-        Some(_) => (overflows || target.is_err()) && is_full(known.dead_letters, messages_max),
-    }
-}
-
-fn is_full(backlog: Backlog, messages_max: u32) -> bool {
-    backlog.messages >= u64::from(messages_max) || backlog.bytes >= BACKLOG_BYTES_MAX
 }

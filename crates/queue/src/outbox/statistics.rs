@@ -72,6 +72,8 @@ pub struct DeliveryCounts {
     pub failed: u64,
     /// Denied and failed ones that reached the dead-letter queue.
     pub dead_lettered: u64,
+    /// The subscriber was full, and the message was accepted for the others.
+    pub skipped: u64,
 }
 
 /// Items in outboxes.
@@ -135,10 +137,15 @@ impl DeliveryCounts {
         self.denied += more.denied;
         self.failed += more.failed;
         self.dead_lettered += more.dead_lettered;
+        self.skipped += more.skipped;
     }
 
     pub(super) fn highest(self) -> u64 {
-        let undelivered = self.filtered.max(self.denied).max(self.failed);
+        let undelivered = self
+            .filtered
+            .max(self.denied)
+            .max(self.failed)
+            .max(self.skipped);
         undelivered.max(self.delivered).max(self.dead_lettered)
     }
 }

@@ -3,6 +3,8 @@
 //! One step fills the outboxes and advances the timer. Any other attempt at that tick, such as a former leader's, then fails its
 //! guard.
 
+use crate::outbox::room::BacklogLimit;
+
 use super::Partition;
 use crate::command::Command;
 use crate::ids::{Name, QueueId};
@@ -27,11 +29,11 @@ impl Partition {
             index: self.applied.index,
             ordinal: first_ordinal,
         };
+        let limit = BacklogLimit::new(emit.backlog_max, self.format_level());
         let mut results = Vec::with_capacity(emit.events.len());
         for event in &emit.events {
-            let append = |outboxes: &mut Outboxes| {
-                outboxes.emit(queue, event, first_body, emit.backlog_max, day_ms)
-            };
+            let append =
+                |outboxes: &mut Outboxes| outboxes.emit(queue, event, first_body, limit, day_ms);
             results.push(match &event.guard {
                 Some(guard) => self.fire(queue, guard, day_ms, append),
                 None => append(&mut self.outboxes),

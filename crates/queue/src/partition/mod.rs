@@ -165,6 +165,7 @@ impl Partition {
             self.transfers.command = outcomes.len();
             let mut outcome = self.apply(command, ordinal);
             outcome.effects.expired = std::mem::take(&mut self.expired);
+            outcome.effects.skipped = std::mem::take(&mut self.outboxes.skipped);
             outcomes.push(outcome);
             ordinal += messages;
         }

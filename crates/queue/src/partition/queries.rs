@@ -1,5 +1,7 @@
 //! What the leader and the storage read from a partition between entries.
 
+use crate::slice::Messages;
+
 use super::{Hosted, Partition};
 use crate::descriptor::Descriptor;
 use crate::format::Feature;
@@ -167,23 +169,21 @@ impl Partition {
         history.map_or(0, History::stored_bytes)
     }
 
-    /// The stored bytes of each flow in the outboxes. The copies of a replay share their bodies with the history, so they
-    /// count only as far as they exceed it, after it has expired or been deleted.
+    /// The stored bytes of each flow in the outboxes.
     pub fn waiting_bytes(&self) -> impl Iterator<Item = (Flow, u64)> {
-        self.outboxes.flows().map(|(flow, size)| {
-            let shared = self.history_bytes(flow.source);
-            (
-                flow,
-                size.published_bytes + size.replayed_bytes.saturating_sub(shared),
-            )
-        })
-    }
-
-    /// Whether copies of a replay wait in an outbox.
-    pub fn has_waiting_copies(&self, destination: crate::Destination) -> bool {
         self.outboxes
             .flows()
-            .any(|(flow, size)| flow.destination == destination && size.replayed_bytes > 0)
+            .map(|(flow, backlog)| (flow, backlog.bytes))
+    }
+
+    /// The number of records that receives add to a slice: of its tracked messages, and of attempts beyond the usual.
+    pub fn receive_records(&self, queue: QueueId) -> usize {
+        let all = self.slice(queue).into_iter().flat_map(Slice::by_priority);
+        all.map(|messages| match messages {
+            Messages::Standard(standard) => standard.tracked().len(),
+            Messages::Fifo(fifo) => fifo.tracked().len() + fifo.attempts.surplus(),
+        })
+        .sum()
     }
 
     /// The bytes of memory the partition holds, estimated.
@@ -194,7 +194,12 @@ impl Partition {
     /// The part of [`Partition::state_bytes`] that each queue holds. A queue may appear several times.
     pub fn state_bytes_by_queue(&self) -> impl Iterator<Item = (QueueId, usize)> {
         let slices = self.slices.iter().map(|(queue, it)| (*queue, it.bytes));
-        slices.chain(self.outboxes.bytes_by_topic())
+        slices.chain(self.outboxes.bytes_by_queue())
+    }
+
+    /// The further part that holds responses for retries. Those from a checkpoint have the queue 0.
+    pub fn response_bytes_by_queue(&self) -> impl Iterator<Item = (QueueId, usize)> {
+        self.requests.bytes_by_queue()
     }
 
     /// Where the bodies of all existing messages and histories are, each once, ordered by first index and ordinal. Runs of

@@ -3,6 +3,8 @@
 //! The slice of a topic never has messages. It holds the topic's descriptor and, if it is FIFO, its deduplication ids and
 //! its archive.
 
+use crate::outbox::room::BacklogLimit;
+
 use super::{Partition, effects, without_effect};
 use crate::command::{Command, Operation};
 use crate::descriptor::QueueKind;
@@ -94,7 +96,8 @@ impl Partition {
             self.reindex(topic);
             return Reply::Outdated;
         }
-        if let Some(subscription) = self.outboxes.first_full(topic, publish) {
+        let limit = BacklogLimit::new(publish.backlog_max, context.level);
+        if let Some(subscription) = self.outboxes.first_full(topic, publish, limit) {
             self.reindex(topic);
             return Reply::BacklogFull(subscription);
         }
@@ -122,7 +125,10 @@ impl Partition {
             topic,
             rest.as_ref().unwrap_or(publish),
             &accepted,
-            is_ordered.then_some(Destination::holding(topic, context.partition)),
+            (
+                is_ordered.then_some(Destination::holding(topic, context.partition)),
+                limit,
+            ),
             context.moment.day_ms,
         );
         if is_latest {

@@ -5,6 +5,8 @@
 
 use std::sync::Arc;
 
+use super::throttled::ThrottledGroups;
+
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
 use crate::limits::Rate;
@@ -37,10 +39,18 @@ impl GroupRates {
     /// The buckets for another rate, with the same tokens at `now`.
     pub fn converted(&self, rate: Rate, now: u64) -> Self {
         let mut rates = Self::new(rate);
+        let mut by_full_at = Vec::new();
         for (key, bucket) in self.buckets.iter() {
             if let Some(bucket) = bucket.converted(self.rate, rate, now) {
-                rates.put(Arc::clone(key), bucket);
+                rates.key_bytes += key.len();
+                rates.buckets.insert(Arc::clone(key), bucket);
+                by_full_at.push((bucket.full_at(rate), Arc::clone(key)));
             }
+        }
+        // The keys ascend already, and a map is filled fastest in order.
+        by_full_at.sort_by_key(|(full_at, _)| *full_at);
+        for entry in by_full_at {
+            rates.by_full_at.insert(entry, ());
         }
         rates
     }
@@ -60,6 +70,15 @@ impl GroupRates {
     /// Log time of a group's next token, if it has none at `now`.
     pub fn empty_until(&self, key: &str, now: u64) -> Option<u64> {
         self.bucket(key).empty_until(self.rate, now)
+    }
+
+    /// The groups that have messages, by `slot_of`, but no token at `now`.
+    pub fn throttled(&self, now: u64, slot_of: impl Fn(&str) -> Option<u32>) -> ThrottledGroups {
+        let empty = self.buckets.iter().filter_map(|(key, bucket)| {
+            let until = bucket.empty_until(self.rate, now)?;
+            Some((slot_of(key)?, until))
+        });
+        empty.collect()
     }
 
     /// Takes tokens that a group has, and returns [`Self::empty_until`].

@@ -4,6 +4,8 @@
 //! handles, and their visibility timeout starts again. If a message of the attempt was deleted or
 //! got another timeout, the id is refused. If one became visible or was received again, the receive
 //! is an ordinary one.
+//!
+//! A busy queue forgets an attempt that can no longer be repeated early. Its id then starts an ordinary receive too.
 
 use std::sync::Arc;
 
@@ -15,6 +17,12 @@ use crate::shared::SharedMap;
 
 /// How long an attempt can be repeated.
 const LIFE_MS: u64 = 5 * 60 * 1_000;
+
+/// Finished attempts are forgotten while all attempts have more messages than this.
+const DELIVERIES_KEPT: usize = 1_000;
+
+/// How many of the oldest attempts a new one checks for that. Some may belong to slow consumers.
+const OLDEST_CHECKED: usize = 8;
 
 #[derive(Debug, Clone)]
 struct Attempt {
@@ -85,7 +93,22 @@ impl Attempts {
         }
     }
 
-    fn forget(&mut self, id: &str) {
+    /// The attempts that are to be forgotten early if they are finished.
+    pub fn expendable(&self) -> impl Iterator<Item = &Arc<str>> {
+        let count = if self.deliveries > DELIVERIES_KEPT {
+            OLDEST_CHECKED
+        } else {
+            0
+        };
+        self.by_time.iter().take(count).map(|((_, id), ())| id)
+    }
+
+    /// Their messages, beyond those that a busy queue always has.
+    pub fn surplus(&self) -> usize {
+        self.deliveries.saturating_sub(2 * DELIVERIES_KEPT)
+    }
+
+    pub fn forget(&mut self, id: &str) {
         if let Some(attempt) = self.by_id.remove(id) {
             self.deliveries -= attempt.deliveries.len();
             self.by_time.remove(&(attempt.made_at, id.into()));

@@ -46,3 +46,19 @@ impl ThrottledGroups {
         ahead.next().map(|((until, _), ())| until)
     }
 }
+
+impl FromIterator<(u32, u64)> for ThrottledGroups {
+    /// From distinct slots, each with the log time of its next token.
+    fn from_iter<I: IntoIterator<Item = (u32, u64)>>(groups: I) -> Self {
+        let (mut throttled, mut groups) = (Self::default(), Vec::from_iter(groups));
+        groups.sort_unstable();
+        for &(slot, until) in &groups {
+            throttled.by_slot.insert(slot, until);
+        }
+        groups.sort_by_key(|(_, until)| *until);
+        for (slot, until) in groups {
+            throttled.by_time.insert((until, slot), ());
+        }
+        throttled
+    }
+}

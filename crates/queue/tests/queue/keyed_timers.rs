@@ -50,6 +50,7 @@ fn put(timers: Vec<PutTimer>) -> Operation {
 
 fn route() -> EmitRoute {
     EmitRoute {
+        overflow: Default::default(),
         source: SOURCE,
         body: 0,
         target: Ok(TARGET),
@@ -218,7 +219,11 @@ fn each_event_is_stored_with_all_its_copies_or_none() {
         event(vec![other.clone(), route()]),
         Emission {
             body_sizes: vec![5, 6],
-            ..event(vec![EmitRoute { body: 1, ..other }])
+            ..event(vec![EmitRoute {
+                overflow: Default::default(),
+                body: 1,
+                ..other
+            }])
         },
     ];
     assert_eq!(

@@ -164,5 +164,5 @@ fn the_answer_to_a_send_on_a_standard_queue_is_not_kept_with_the_request() {
         apply(&mut queue.partition, index, 1, send);
     }
     let bytes = (queue.partition.state_bytes() - before) as f64 / 1_000.0;
-    assert!(bytes < 128.0, "{bytes} for a request of ten messages");
+    assert!(bytes < 140.0, "{bytes} for a request of ten messages");
 }

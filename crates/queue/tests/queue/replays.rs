@@ -134,6 +134,7 @@ impl Source {
 
     fn publish(&mut self, count: u32) {
         let route = Route {
+            overflow: Default::default(),
             messages: u32::MAX,
             target: Ok(TARGET),
             dead_letter: None,

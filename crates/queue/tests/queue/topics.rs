@@ -42,6 +42,7 @@ fn to(queue: QueueId) -> Destination {
 /// A publish for one subscription of [`QUEUE`], whose backlog holds two messages.
 fn publish(messages: Vec<SendMessage>, dead_letter: Option<QueueId>) -> Publish {
     let route = Route {
+        overflow: Default::default(),
         messages: u32::MAX,
         target: Ok(target(QUEUE)),
         dead_letter: dead_letter.map(target),
@@ -109,6 +110,7 @@ fn a_body_is_stored_once_and_kept_until_every_subscriber_has_it() {
         id: SubscriptionId([6; 16]),
         filtered: 0b01,
         routes: vec![Route {
+            overflow: Default::default(),
             messages: 0b10,
             target: Ok(target(DEAD_LETTERS)),
             dead_letter: None,

@@ -164,8 +164,7 @@ keys! {
         "Maximum number of undelivered messages per subscription and partition. Beyond it, messages go to the \
          subscription's dead-letter queue, or matching publishes are throttled";
     topics.inherited_grace_ms =>
-        "Time, in ms, for which a tenant at its storage limit keeps all undelivered messages of ended subscriptions \
-         without consuming any. Then those above the limit are discarded";
+        "Has no effect, and is accepted for older configurations";
     topics.await_delivery =>
         "Delay the response to a publish briefly, until its messages are in the subscribed queues";
     raft.heartbeat_ms => "Interval between leader heartbeats, in ms";

@@ -20,7 +20,7 @@ pub struct TopicsConfig {
     pub allowed_networks: Vec<Network>,
     /// The most messages that may wait for one subscription in one partition.
     pub backlog_messages: u32,
-    /// How long a full tenant keeps inherited bytes above its limit while they do not shrink, in ms.
+    /// Has no effect.
     pub inherited_grace_ms: u64,
     /// Whether a publish waits briefly until its messages are in the subscribed queues.
     pub await_delivery: bool,
@@ -36,7 +36,7 @@ impl Default for TopicsConfig {
             require_queue_policy: defaults.require_queue_policy,
             allowed_networks: defaults.allowed_networks,
             backlog_messages: defaults.backlog_messages,
-            inherited_grace_ms: defaults.inherited_grace_ms,
+            inherited_grace_ms: 300_000,
             await_delivery: defaults.await_delivery,
             webhook_descriptors: defaults.webhooks.descriptors,
         }
@@ -51,7 +51,7 @@ impl TopicsConfig {
             require_queue_policy: self.require_queue_policy,
             allowed_networks: self.allowed_networks.clone(),
             backlog_messages: self.backlog_messages,
-            inherited_grace_ms: self.inherited_grace_ms,
+            parsed_bytes: bodies_bytes / 2,
             await_delivery: self.await_delivery,
             webhooks: WebhookConfig {
                 descriptors: self.webhook_descriptors,

@@ -149,6 +149,11 @@ impl SimDisk {
         self.lock().used()
     }
 
+    /// The memory that the files take, which a test of a node's memory subtracts.
+    pub fn heap_bytes(&self) -> usize {
+        self.lock().heap_bytes()
+    }
+
     /// Flips one bit where it lies, on the platter and in the cache.
     pub fn flip_bit(&self, path: &str, offset: u64, bit: u8) {
         let mut state = self.lock();

@@ -195,6 +195,13 @@ impl State {
         self.files.values().map(|file| file.seen.len() as u64).sum()
     }
 
+    pub(super) fn heap_bytes(&self) -> usize {
+        self.files
+            .values()
+            .map(|file| file.seen.capacity() + file.platter.capacity())
+            .sum()
+    }
+
     pub(super) fn free(&self) -> u64 {
         self.capacity.map_or(u64::MAX / 4, |capacity| {
             capacity.saturating_sub(self.used())

@@ -1,15 +1,18 @@
 //! The processes of a scenario, and its tenants.
 
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 
 use anyhow::Context;
+use hikyaku_aws::sigv4::Signer;
+use hikyaku_chaos::client::Connection;
 use hikyaku_client::{Credentials, SqsClient};
 use hikyaku_cluster_tests::process::Server;
-use hikyaku_proto::admin::CallRequest;
 use hikyaku_proto::admin::admin_client::AdminClient;
+use hikyaku_proto::admin::{CallRequest, SqsRequest, sqs_response};
 use hikyaku_test_support::wait::{Wait, retry};
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 use tokio::time::sleep;
 use tonic::transport::Channel;
 
@@ -34,6 +37,7 @@ pub struct Cluster {
 /// A tenant's access key, and the router that it uses.
 #[derive(Clone)]
 pub struct Tenant {
+    id: String,
     key: String,
     secret: String,
     pub router: SocketAddr,
@@ -69,10 +73,11 @@ impl Cluster {
     /// Creates a tenant with these limits and a key. It uses the first router.
     pub async fn create_tenant(&self, name: &str, limits: Value) -> anyhow::Result<Tenant> {
         let tenant = json!({ "name": name, "limits": limits });
-        self.call("CreateTenant", tenant).await?;
+        let created = self.call("CreateTenant", tenant).await?;
         let key = json!({ "tenant": name, "key": {} });
         let key = self.call("CreateKey", key).await?;
         Ok(Tenant {
+            id: text(&created, "id")?,
             key: text(&key, "id")?,
             secret: text(&key, "secret")?,
             router: self.servers[NODES].address(),
@@ -82,6 +87,26 @@ impl Cluster {
     pub async fn set_limits(&self, name: &str, limits: Value) -> anyhow::Result<()> {
         let update = json!({ "tenant": name, "changes": { "limits": limits } });
         self.call("UpdateTenant", update).await.map(drop)
+    }
+
+    /// Runs an operation on the queues of a tenant, as an operator.
+    pub async fn operate(
+        &self,
+        tenant: &Tenant,
+        action: &str,
+        input: &Value,
+    ) -> anyhow::Result<()> {
+        let request = SqsRequest {
+            tenant: tenant.id.clone(),
+            action: action.to_owned(),
+            input: input.to_string().into(),
+        };
+        let result = self.admin.clone().sqs(request).await?.into_inner().result;
+        anyhow::ensure!(
+            matches!(result, Some(sqs_response::Result::Output(_))),
+            "{action} failed: {result:?}"
+        );
+        Ok(())
     }
 
     async fn call(&self, operation: &str, input: Value) -> anyhow::Result<Value> {
@@ -102,6 +127,37 @@ impl Tenant {
         let credentials = Credentials::new(self.key.clone(), secret, None, region)?;
         let url = format!("http://{}", self.router);
         Ok(SqsClient::new(&url, None, credentials, timeout)?)
+    }
+
+    /// Calls an action of EventBridge, which the client of the commands lacks.
+    pub async fn call_events(
+        &self,
+        connection: &mut Connection,
+        action: &str,
+        input: &Value,
+    ) -> anyhow::Result<Value> {
+        let signer = Signer::new(
+            &self.key,
+            &self.secret,
+            "us-east-1",
+            "events",
+            UNIX_EPOCH.elapsed()?.as_secs(),
+        );
+        let (body, target) = (input.to_string(), format!("AWSEvents.{action}"));
+        let headers = [
+            ("content-type", "application/x-amz-json-1.1".as_bytes()),
+            ("host", "localhost".as_bytes()),
+            ("x-amz-date", signer.date().as_bytes()),
+            ("x-amz-target", target.as_bytes()),
+        ];
+        let authorization = signer.authorization(&headers, &Sha256::digest(&body).into());
+        let mut request = hyper::Request::post("/").header("authorization", authorization);
+        for (name, value) in headers {
+            request = request.header(name, value);
+        }
+        let (head, output) = connection.exchange(request.body(body.into())?).await?;
+        anyhow::ensure!(head.status.is_success(), "{action} failed: {output:?}");
+        Ok(serde_json::from_slice(&output)?)
     }
 
     /// Creates a queue, FIFO if its name says so, and returns its URL.

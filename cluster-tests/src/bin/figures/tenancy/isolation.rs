@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use anyhow::ensure;
+use futures_util::future::try_join_all;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::cluster::{Cluster, Tenant};
+use super::cluster::{Cluster, SETUP_LIMIT, Tenant};
+use super::events;
 use super::load::{Load, Request};
 use super::quiet::{Calls, QuietTenant, Work};
 use super::row::Row;
@@ -28,6 +30,9 @@ pub enum Flood {
     Large,
     Small,
     Queues,
+    Receives,
+    Events,
+    Ticks,
 }
 
 impl Flood {
@@ -38,6 +43,9 @@ impl Flood {
             Self::Large => "`large`",
             Self::Small => "`small`",
             Self::Queues => "`queues`",
+            Self::Receives => "`receives`",
+            Self::Events => "`events`",
+            Self::Ticks => "`ticks`",
         }
     }
 
@@ -46,11 +54,12 @@ impl Flood {
         match self {
             Self::Memory => &["--limits-memory-bytes", "32MiB"],
             Self::Connections => &["--limits-connections", "500"],
-            Self::Large | Self::Small | Self::Queues => &[],
+            Self::Receives => &["--limits-memory-bytes", "4MiB"],
+            Self::Large | Self::Small | Self::Queues | Self::Events | Self::Ticks => &[],
         }
     }
 
-    async fn start(self, tenant: &Tenant) -> anyhow::Result<Load> {
+    async fn start(self, cluster: &Cluster, tenant: &Tenant) -> anyhow::Result<Load> {
         let name = if self == Self::Memory {
             "flood.fifo"
         } else {
@@ -69,12 +78,20 @@ impl Flood {
                 let input = |number| json!({ "QueueName": format!("flood-{number}") });
                 (Request::numbered("CreateQueue", input), 64)
             }
+            Self::Receives => {
+                fill(tenant, &url).await?;
+                let input =
+                    json!({ "QueueUrl": url, "MaxNumberOfMessages": 10, "VisibilityTimeout": 600 });
+                (Request::repeated("ReceiveMessage", &input), 16)
+            }
+            Self::Events => return events::forward_to_many_conditions(tenant).await,
+            Self::Ticks => return events::await_burst_of_ticks(cluster, tenant).await,
         };
         let mut load = Load::default();
         load.add(tenant, &request, connections, None)?;
         let deadline = Instant::now() + FILL_LIMIT;
         sleep(WARM_UP).await;
-        while self == Self::Memory && load.sample().failed == 0 {
+        while matches!(self, Self::Memory | Self::Receives) && load.sample().failed == 0 {
             ensure!(
                 Instant::now() < deadline,
                 "the flood did not fill the memory budget"
@@ -104,7 +121,7 @@ pub async fn measure(flood: Flood, phase: Duration) -> anyhow::Result<Vec<Row>> 
         "calls failed without a flood: {failures:?}"
     );
 
-    let load = flood.start(&flooder).await?;
+    let load = flood.start(&cluster, &flooder).await?;
     let before = load.sample();
     let during = quiet.measure(phase).await?;
     let rates = load.sample().since(before);
@@ -115,6 +132,20 @@ pub async fn measure(flood: Flood, phase: Duration) -> anyhow::Result<Vec<Row>> 
         rows.push(row("after `large`", String::new(), &baseline, &after));
     }
     Ok(rows)
+}
+
+/// Sends more messages than the memory budget of [`Flood::Receives`] has room for in flight.
+async fn fill(tenant: &Tenant, queue_url: &str) -> anyhow::Result<()> {
+    let entries = (0..10).map(|entry| json!({ "Id": entry.to_string(), "MessageBody": "x" }));
+    let batch = json!({ "QueueUrl": queue_url, "Entries": entries.collect::<Vec<_>>() });
+    let senders = (0..32).map(async |_| {
+        let mut client = tenant.client(SETUP_LIMIT)?;
+        for _ in 0..250 {
+            client.call("SendMessageBatch", &batch).await?;
+        }
+        anyhow::Ok(())
+    });
+    try_join_all(senders).await.map(drop)
 }
 
 fn tiny_messages_with_long_ids(queue_url: String) -> Request {

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hikyaku_client::query::Form;
 use hikyaku_client::{Action, Api, HashedBody};
+use hikyaku_cluster_tests::process::connect;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
@@ -128,6 +129,34 @@ impl Load {
                         if ticks.is_none() {
                             sleep(BACKOFF).await;
                         }
+                    }
+                }
+            });
+        }
+        Ok(())
+    }
+
+    /// Adds connections that call `PutEvents` as often as they can.
+    pub async fn add_events(
+        &mut self,
+        tenant: &Tenant,
+        input: &Value,
+        connections: usize,
+    ) -> anyhow::Result<()> {
+        for _ in 0..connections {
+            let mut connection = connect(tenant.router).await?;
+            let (tenant, input, counters) =
+                (tenant.clone(), input.clone(), Arc::clone(&self.counters));
+            self.connections.spawn(async move {
+                loop {
+                    let output = tenant
+                        .call_events(&mut connection, "PutEvents", &input)
+                        .await;
+                    if output.is_ok_and(|output| output["FailedEntryCount"] == 0) {
+                        counters.succeeded.fetch_add(1, Ordering::Relaxed);
+                    } else {
+                        counters.failed.fetch_add(1, Ordering::Relaxed);
+                        sleep(BACKOFF).await;
                     }
                 }
             });

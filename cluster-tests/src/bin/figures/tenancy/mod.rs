@@ -4,6 +4,7 @@
 
 mod cluster;
 mod endpoint;
+mod events;
 mod idle;
 mod isolation;
 mod load;
@@ -48,6 +49,12 @@ enum Scenario {
     Small,
     /// A quiet tenant beside one that creates queues.
     Queues,
+    /// A quiet tenant beside one that receives and deletes nothing.
+    Receives,
+    /// A quiet tenant beside one whose events are forwarded to many conditions.
+    Events,
+    /// A quiet tenant beside one whose schedules all fire at once.
+    Ticks,
     /// A quiet tenant beside one that publishes to 500 queues.
     FanOut,
     /// A quiet tenant beside one that filters large messages with many conditions.
@@ -80,6 +87,9 @@ pub async fn run(arguments: Arguments) -> anyhow::Result<()> {
             Scenario::Large => isolation::measure(Flood::Large, phase).await,
             Scenario::Small => isolation::measure(Flood::Small, phase).await,
             Scenario::Queues => isolation::measure(Flood::Queues, phase).await,
+            Scenario::Receives => isolation::measure(Flood::Receives, phase).await,
+            Scenario::Events => isolation::measure(Flood::Events, phase).await,
+            Scenario::Ticks => isolation::measure(Flood::Ticks, phase).await,
             Scenario::FanOut => publishing::measure(Subscribers::ManyQueues, phase).await,
             Scenario::Filters => publishing::measure(Subscribers::CostlyFilters, phase).await,
             Scenario::Hanging => publishing::measure(Subscribers::HangingEndpoints, phase).await,

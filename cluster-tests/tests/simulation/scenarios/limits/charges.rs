@@ -49,7 +49,7 @@ async fn delete_with_backlog(fixture: &Fixture, deleted: Deleted) {
     let published = publisher.fill(Target::Topic(TOPIC), MESSAGE_BYTES).await;
     expect_charges(
         fixture,
-        &[(&publisher, published.len()), (&subscriber, sent.len())],
+        &[(&publisher, 0), (&subscriber, sent.len() + published.len())],
     )
     .await;
 
@@ -81,37 +81,39 @@ async fn delete_with_backlog(fixture: &Fixture, deleted: Deleted) {
     }
 }
 
-/// Each deletion frees the publisher's whole limit, but the backlogs that it leaves behind do not add up.
+/// The backlogs that deleted topics leave behind share one allowance, and none is dropped.
 async fn delete_topics_repeatedly(fixture: &Fixture) {
     let publisher = Tenant::create(fixture, "repeating-publisher", LIMIT_BYTES).await;
-    let subscriber = Tenant::create(fixture, "inheriting-subscriber", LIMIT_BYTES).await;
-    subscriber
-        .expect_room(Target::Queue(QUEUE), LIMIT_BYTES)
-        .await;
+    let subscriber = Tenant::create(fixture, "full-subscriber", LIMIT_BYTES).await;
+    let mut accepted = vec![
+        subscriber
+            .expect_room(Target::Queue(QUEUE), LIMIT_BYTES)
+            .await,
+    ];
     sleep(QUOTA_REFRESH).await;
     for topic in ["first", "second", "third"] {
         publisher.create_topic(topic).await;
         subscriber.subscribe(&publisher, topic).await;
-        publisher.fill(Target::Topic(topic), LIMIT_BYTES / 2).await;
+        for _ in 0..2 {
+            accepted.extend(publisher.store(Target::Topic(topic), LIMIT_BYTES / 2).await);
+        }
         publisher.delete_topic(topic).await;
+        // The requests are sequential, so the slack is the one that a leader's report can miss.
+        let held = fixture.held_bytes(subscriber.id).await;
+        assert!(
+            held <= 2 * LIMIT_BYTES + LIMIT_BYTES / 2,
+            "{held} bytes are held for a limit of {LIMIT_BYTES}"
+        );
     }
-    eventually(
-        "the backlogs of deleted topics exceed the limit",
-        async || {
-            let retained = fixture.retained_bytes(&[publisher.id]).await;
-            ensure!(retained <= LIMIT_BYTES);
-            Ok(())
-        },
-    )
-    .await;
+    assert!(accepted.len() >= 3, "the allowance took {accepted:?}");
     fixture.start_failover().await;
-    subscriber.delete_queue(QUEUE).await;
+    subscriber.expect_consumed(QUEUE, &accepted).await;
     expect_charges(fixture, &[(&publisher, 0), (&subscriber, 0)]).await;
 }
 
 /// Envelopes are many times larger than their messages, and the limit applies to them.
 async fn publish_in_envelopes(fixture: &Fixture) {
-    let (limit_bytes, queues) = (5 * LIMIT_BYTES, [QUEUE, "second", "third"]);
+    let (limit_bytes, queues) = (3 * LIMIT_BYTES, [QUEUE, "second", "third"]);
     let tenant = Tenant::create(fixture, "envelopes", limit_bytes).await;
     for queue in queues {
         tenant.create_queue(queue).await;
@@ -127,7 +129,7 @@ async fn publish_in_envelopes(fixture: &Fixture) {
     // The leaders' reports can miss the publish that is in progress.
     let one_publish = stored / published.len() as u64;
     assert!(
-        stored <= limit_bytes + one_publish,
+        stored <= 2 * limit_bytes + one_publish,
         "{stored} bytes of envelopes were stored under a limit of {limit_bytes}"
     );
     expect_charges(fixture, &[(&tenant, 0)]).await;

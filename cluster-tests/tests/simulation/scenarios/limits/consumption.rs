@@ -68,10 +68,10 @@ async fn subscribe_to_each_other(fixture: &Fixture) {
     }
 }
 
-/// Each message of the publisher exceeds the subscriber's limit.
+/// Each message of the publisher exceeds the subscriber's limit, but not its allowance.
 async fn subscribe_to_a_larger_tenant(fixture: &Fixture) {
     let publisher = Tenant::create(fixture, "large", LIMIT_BYTES).await;
-    let subscriber = Tenant::create(fixture, "small", MESSAGE_BYTES).await;
+    let subscriber = Tenant::create(fixture, "small", 3 * MESSAGE_BYTES / 2).await;
     subscriber.subscribe(&publisher, TOPIC).await;
     let published = publisher
         .fill(Target::Topic(TOPIC), 2 * MESSAGE_BYTES)

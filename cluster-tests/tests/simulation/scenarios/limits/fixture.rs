@@ -1,6 +1,7 @@
 //! Runs workloads side by side on one cluster, which loses a leader once all of them are ready for it.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
@@ -28,7 +29,7 @@ use crate::{access_keys, replicas};
 /// Longer than nodes use the stored bytes that leaders have reported.
 pub const QUOTA_REFRESH: Duration = Duration::from_millis(2_200);
 
-/// Enough for an election, and for the grace periods before an inherited backlog is discarded.
+/// Enough for an election, and for a backlog to drain.
 const CONVERGENCE: Duration = Duration::from_secs(60);
 
 /// The first and the longest pause between two checks of a condition.
@@ -163,6 +164,51 @@ impl Fixture {
             .filter(|entry| senders.contains(&entry.sender))
             .map(|entry| entry.bytes)
             .sum()
+    }
+
+    /// The bytes of the bodies that a tenant's queues and histories refer to, or that wait for its queues. It uses the
+    /// ledger's sizes, and none of the product's counts.
+    pub async fn held_bytes(&self, tenant: TenantId) -> u64 {
+        let is_own = |queue| {
+            self.node
+                .catalogue()
+                .get(queue)
+                .is_some_and(|record| record.tenant == tenant)
+        };
+        let mut names = BTreeSet::new();
+        for handle in self.node.partitions() {
+            handle.group().with_machine(|machine| {
+                let (partition, outboxes) = (&machine.0, machine.0.outboxes());
+                let stored = partition
+                    .queues()
+                    .filter(|queue| is_own(*queue))
+                    .flat_map(|queue| {
+                        let history = partition.export_history(queue).map(|(name, _)| name);
+                        partition
+                            .export(queue)
+                            .map(|message| message.body)
+                            .chain(history)
+                    });
+                let destinations = outboxes
+                    .ends()
+                    .map(|(to, ..)| to)
+                    .filter(|to| is_own(to.queue));
+                let waiting = destinations
+                    .flat_map(|to| outboxes.items_after(to, 0))
+                    .map(|item| item.body());
+                names.extend(
+                    stored
+                        .chain(waiting)
+                        .map(|name| (partition.id().0, name.index, name.ordinal)),
+                );
+            });
+        }
+        let bodies = replicas::bodies(&self.node).await;
+        let ledger = self.ledger.borrow();
+        let entries = names
+            .iter()
+            .filter_map(|name| ledger.find(bodies.get(name)?));
+        entries.map(|entry| entry.bytes).sum()
     }
 
     /// What counts towards a tenant's limit. Its listing has to show all of it, on queues and topics that it has.

@@ -31,13 +31,21 @@ const OPERATIONS: usize = 25;
 /// Longer than the history, and than the visibility timeout of what the failed leader was posting.
 const IDLE: Duration = Duration::from_secs(180);
 
+const TENANT_LIMIT_BYTES: u64 = 2 * LIMIT_BYTES;
+
+/// By how much a tenant may exceed twice its limit: a report of a leader can miss one publish of each tenant.
+const SLACK_BYTES: u64 = TENANTS.len() as u64 * MESSAGE_BYTES;
+
+/// During an election, the bytes of whole partitions are missing from the reports.
+const FAILOVER_SLACK_BYTES: u64 = SLACK_BYTES + 2 * TENANT_LIMIT_BYTES;
+
 pub fn run(seed: u64) -> Outcome {
     fixture::run(seed, WORKLOADS)
 }
 
 async fn workload(fixture: &Fixture) {
     let created = join_all(TENANTS.map(async |(name, behaviour)| {
-        let tenant = Tenant::create(fixture, name, 2 * LIMIT_BYTES).await;
+        let tenant = Tenant::create(fixture, name, TENANT_LIMIT_BYTES).await;
         create_queue(&tenant, HISTORY_QUEUE).await;
         let webhook = tenant.subscribe_webhook(behaviour).await;
         (tenant, (behaviour == Behaviour::Hangs).then_some(webhook))
@@ -52,6 +60,7 @@ async fn workload(fixture: &Fixture) {
     .await;
     join_all(all.iter().map(|tenant| operate(fixture, tenant, &all))).await;
     expect_charged(fixture, &all, &all).await;
+    assert_within_allowances(fixture, &all, SLACK_BYTES).await;
 
     fixture.start_failover().await;
     let remaining = &all[1..];
@@ -61,6 +70,7 @@ async fn workload(fixture: &Fixture) {
     join(all[0].delete(), join_all(operations)).await;
     fixture.await_recovery().await;
     expect_charged(fixture, &all, remaining).await;
+    assert_within_allowances(fixture, remaining, FAILOVER_SLACK_BYTES).await;
 
     for (tenant, webhook) in all.iter().zip(hanging) {
         if let Some(webhook) = webhook {
@@ -90,7 +100,7 @@ async fn workload(fixture: &Fixture) {
     join_all(
         remaining
             .iter()
-            .map(|tenant| tenant.expect_room(Target::Queue(QUEUE), 2 * LIMIT_BYTES)),
+            .map(|tenant| tenant.expect_room(Target::Queue(QUEUE), TENANT_LIMIT_BYTES)),
     )
     .await;
 }
@@ -137,6 +147,17 @@ async fn create_queue(tenant: &Tenant<'_>, queue: &str) {
     tenant.create_queue(queue).await;
     if queue == HISTORY_QUEUE {
         tenant.set_history_seconds(queue, HISTORY_SECONDS).await;
+    }
+}
+
+async fn assert_within_allowances(fixture: &Fixture, tenants: &[Tenant<'_>], slack_bytes: u64) {
+    for tenant in tenants {
+        let held = fixture.held_bytes(tenant.id).await;
+        assert!(
+            held <= 2 * TENANT_LIMIT_BYTES + slack_bytes,
+            "{} exceeds its allowance: {held} bytes are held for a limit of {TENANT_LIMIT_BYTES}",
+            tenant.name
+        );
     }
 }
 

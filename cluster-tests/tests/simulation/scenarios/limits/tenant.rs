@@ -235,7 +235,7 @@ impl<'a> Tenant<'a> {
             .map(drop)
     }
 
-    /// Sends or publishes a message. Returns its number, or `None` if the tenant is at its limit.
+    /// Sends or publishes a message. Returns its number, or `None` if the tenant or a subscriber is full.
     pub async fn store(&self, target: Target<'_>, bytes: u64) -> Option<usize> {
         let (number, body) = self.fixture.ledger.borrow_mut().add(self.id, bytes);
         let stored = match target {
@@ -249,7 +249,9 @@ impl<'a> Tenant<'a> {
                 .map(drop),
         };
         if let Err(error) = &stored {
-            assert_eq!(error.code(), "OverLimit", "{}: {error}", self.name);
+            let is_full =
+                error.code() == "OverLimit" || error.to_string().contains("The backlog of");
+            assert!(is_full, "{}: {error}", self.name);
         }
         stored.is_ok().then_some(number)
     }

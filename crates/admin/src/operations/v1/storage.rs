@@ -39,7 +39,7 @@ pub(super) fn largest(
             message_bytes: charge.messages,
             history_bytes: charge.history,
             backlog_bytes: charge.backlog,
-            inherited_bytes: charge.inherited,
+            inherited_bytes: 0,
         })
     });
     rows.take(ROWS_MAX).collect()

@@ -82,8 +82,8 @@ fn rule_settings(rule: &RuleDescription) -> Table {
 fn targets(rules: &[RuleDescription]) -> Table {
     let mut table = Table::new(
         &[
-            ["RULE", "STATE", "MATCHED", "ID", "TARGET"],
-            deliveries::HEADINGS,
+            &["RULE", "STATE", "MATCHED", "ID", "TARGET"][..],
+            &deliveries::HEADINGS,
         ]
         .concat(),
     );
@@ -104,7 +104,7 @@ fn targets(rules: &[RuleDescription]) -> Table {
                 target.id.clone(),
                 target.attributes.get(TARGET).cloned().unwrap_or_default(),
             ];
-            table.row([cells, deliveries::cells(&target.deliveries)].concat());
+            table.row([&cells[..], &deliveries::cells(&target.deliveries)].concat());
         }
     }
     table

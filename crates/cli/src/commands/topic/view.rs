@@ -73,6 +73,7 @@ fn subscriptions(topic: &TopicDescription) -> Table {
         "BACKLOG",
         "ATTRIBUTES",
         "LAST ERROR",
+        "SKIPPED",
     ])
     .cut("ATTRIBUTES", ATTRIBUTES_CHARACTERS);
     for subscription in &topic.subscriptions {
@@ -91,6 +92,7 @@ fn subscriptions(topic: &TopicDescription) -> Table {
             subscription.backlog.to_string(),
             pairs(&short_attributes(&topic.arn, &subscription.attributes)),
             error.map_or_else(String::new, describe),
+            subscription.skipped.to_string(),
         ]);
     }
     table

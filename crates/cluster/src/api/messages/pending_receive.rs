@@ -109,6 +109,7 @@ impl EmptyAnswers {
             Err(
                 error @ (CallError::Overloaded
                 | CallError::NoRoom { .. }
+                | CallError::MemoryFull
                 | CallError::KeyUnavailable),
             ) => {
                 self.throttled = Some(error);

@@ -25,7 +25,7 @@ use super::pending_receive::{Batch, PartitionAnswer, PendingReceive};
 use super::{ReceiveError, ReceiveRequest, Received, Redriven, UNFOUNDED, unexpected};
 use crate::digest_prefix;
 use crate::encryption::cipher::is_ciphertext;
-use crate::limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
+use crate::limits::body_memory::{BodyMemory, BodyPermit};
 use crate::node::Node;
 use crate::partition::Delivered;
 use crate::router::{CallError, IN_FLIGHT_MAX_AGE, Request, UnreadReceive};
@@ -140,12 +140,7 @@ impl Node {
         bytes_max: usize,
     ) -> Result<Vec<Delivered>, ReceiveError> {
         let until = Instant::now() + request.wait;
-        let memory = self.router().body_memory().of(BodyHolder {
-            tenant: queue.tenant,
-            weight: self.catalogue().limits_of(queue.tenant).weight(),
-            is_verified: true,
-        });
-        let memory = memory.at_most(bytes_max);
+        let memory = self.body_memory_of(queue.tenant).at_most(bytes_max);
         let mut newer: Option<Arc<QueueRecord>> = None;
         loop {
             let descriptor = &newer.as_deref().unwrap_or(queue).descriptor;

@@ -52,6 +52,7 @@ impl LeaderTask {
         {
             return self.refuse_send(call, shortage);
         }
+        self.mark_short_receivers(&mut call.command.operation);
         match call.command.operation {
             Operation::ReadStatistics { after } => {
                 let topic = call.command.queue;
@@ -325,6 +326,9 @@ impl LeaderTask {
             let candidate = !repeats_only && machine.has_candidate(queue, now_ms);
             (candidate, at_once)
         });
+        if candidate && !at_once && self.throttles_receive(queue) {
+            return call.refuse(SubmitError::MemoryFull);
+        }
         // Polls that came earlier are served first.
         let first_in_line = !self.long_polls.has_queue(queue) || call.wait_until.is_none();
         if at_once || (candidate && first_in_line) {

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use hikyaku_metadata::TenantId;
 use hikyaku_queue::{Delivery, Descriptor, Effects, Operation, QueueId, Reply, Sent};
+use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
 use super::LeaderTask;
@@ -124,6 +125,11 @@ impl LeaderTask {
             if self.owner_of(queue) != TenantId::SYSTEM {
                 self.view.expirations.add(reason, messages);
             }
+        }
+        if effects.skipped > 0 {
+            self.view
+                .skipped_copies
+                .fetch_add(effects.skipped, Ordering::Relaxed);
         }
         for &queue in &effects.receivable {
             if !self.long_polls.has_queue(queue) {

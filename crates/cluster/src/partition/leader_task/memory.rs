@@ -1,9 +1,10 @@
-//! Reports the partition's state to the node's memory budget, and decides whose sends are throttled for it.
+//! Reports the partition's state to the node's memory budget, and decides whose sends and receives are throttled for it.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
-use hikyaku_queue::QueueId;
+use hikyaku_queue::{Failure, Feature, Operation, Overflow, QueueId, Target};
 use tokio::time::Instant;
 
 use super::LeaderTask;
@@ -11,6 +12,26 @@ use crate::limits::memory_budget::TenantBytes;
 
 /// How often a follower reports while its state changes fast, so that it does not overshoot the reserve.
 const FAST_REPORT_INTERVAL: Duration = Duration::from_millis(100);
+
+/// A tenant's responses for retries count from this size on. They expire within seconds, and must not make every busy tenant large.
+const FREE_RESPONSE_BYTES: usize = 1 << 20;
+
+/// About the memory of a message that is received but not deleted.
+const RECEIVE_RECORD_BYTES: usize = 64;
+
+/// How many more of these a throttled tenant's queue may have in any case.
+const RECEIVE_HEADROOM_MIN: usize = 100;
+
+/// How often a partition admits a receive beyond that. A consumer cannot delete what it cannot receive again.
+const TRICKLE_INTERVAL: Duration = Duration::from_secs(1);
+
+/// Lets throttled tenants consume, but not collect messages that they do not delete.
+#[derive(Default)]
+pub(super) struct ReceiveThrottle {
+    /// The records of each queue at its first receive under pressure.
+    baselines: BTreeMap<QueueId, usize>,
+    trickled_at: Option<Instant>,
+}
 
 impl LeaderTask {
     /// The periodic report of every replica.
@@ -21,6 +42,9 @@ impl LeaderTask {
         self.memory.report(state_bytes);
         if self.memory.is_recount_due() {
             self.recount_memory();
+        }
+        if !self.has_memory_pressure() {
+            self.receive_throttle.baselines.clear();
         }
     }
 
@@ -33,9 +57,22 @@ impl LeaderTask {
     }
 
     fn recount_memory(&mut self) {
-        let queues: Vec<(QueueId, usize)> = self
-            .group
-            .with_machine(|machine| machine.0.state_bytes_by_queue().collect());
+        let (state, responses) = self.group.with_machine(|machine| {
+            (
+                machine.0.state_bytes_by_queue().collect(),
+                machine.0.response_bytes_by_queue().collect(),
+            )
+        });
+        let mut tenants = self.by_tenant(state);
+        for (tenant, bytes) in self.by_tenant(responses) {
+            *tenants.entry(tenant).or_default() += bytes.saturating_sub(FREE_RESPONSE_BYTES);
+        }
+        self.memory.report_tenants(tenants);
+        let weight_of = |tenant| self.view.catalogue.limits_of(tenant).weight();
+        self.memory.budget().update_throttled(weight_of);
+    }
+
+    fn by_tenant(&self, queues: Vec<(QueueId, usize)>) -> TenantBytes {
         let mut tenants = TenantBytes::new();
         for (queue, bytes) in queues {
             let owner = self.owner_of(queue);
@@ -43,20 +80,82 @@ impl LeaderTask {
                 *tenants.entry(owner).or_default() += bytes;
             }
         }
-        self.memory.report_tenants(tenants);
-        let weight_of = |tenant| self.view.catalogue.limits_of(tenant).weight();
-        self.memory.budget().update_throttled(weight_of);
+        tenants
+    }
+
+    fn has_memory_pressure(&self) -> bool {
+        self.memory.budget().is_contended() || self.group.has_follower_short_of_memory()
     }
 
     /// Whether this node or a follower has no memory for new messages of a queue. Internal queues are exempt: usage
     /// and audit records must not be lost, and they expire.
     pub(super) fn is_out_of_memory_for(&self, queue: QueueId) -> bool {
-        let budget = self.memory.budget();
-        if !budget.is_contended() && !self.group.has_follower_short_of_memory() {
+        if !self.has_memory_pressure() {
             return false;
         }
         let owner = self.owner_of(queue);
         owner != TenantId::SYSTEM
-            && (budget.throttles(owner) || self.group.follower_throttles(owner.number()))
+            && (self.memory.budget().throttles(owner)
+                || self.group.follower_throttles(owner.number()))
+    }
+
+    /// Whether a receive that would take messages is rejected for lack of memory.
+    pub(super) fn throttles_receive(&mut self, queue: QueueId) -> bool {
+        if !self.is_out_of_memory_for(queue) {
+            return false;
+        }
+        let budget = self.memory.budget();
+        let headroom = match budget.is_at_reserve() {
+            true => RECEIVE_HEADROOM_MIN,
+            false => RECEIVE_HEADROOM_MIN.max(budget.large_bytes() / RECEIVE_RECORD_BYTES),
+        };
+        let records = self
+            .group
+            .with_machine(|machine| machine.0.receive_records(queue));
+        let throttle = &mut self.receive_throttle;
+        if records < *throttle.baselines.entry(queue).or_insert(records) + headroom {
+            return false;
+        }
+        let has_trickled = throttle
+            .trickled_at
+            .is_some_and(|at| at.elapsed() < TRICKLE_INTERVAL);
+        if !has_trickled {
+            throttle.trickled_at = Some(Instant::now());
+        }
+        has_trickled
+    }
+
+    /// Marks the copies for throttled tenants. Their backlogs count for them, and would otherwise take the memory of all.
+    pub(super) fn mark_short_receivers(&self, operation: &mut Operation) {
+        let is_supported = || {
+            self.view
+                .catalogue
+                .formats()
+                .supports(Feature::FullSubscribers)
+        };
+        let mark = |target: &Result<Target, Failure>,
+                    dead_letter: Option<Target>,
+                    overflow: &mut Overflow| {
+            let receiver = target.as_ref().ok().copied().or(dead_letter);
+            overflow.is_memory_short = receiver
+                .is_some_and(|receiver| self.is_out_of_memory_for(receiver.destination.queue));
+        };
+        match operation {
+            Operation::Publish(publish) if self.has_memory_pressure() && is_supported() => {
+                for route in publish
+                    .subscribers
+                    .iter_mut()
+                    .flat_map(|subscriber| &mut subscriber.routes)
+                {
+                    mark(&route.target, route.dead_letter, &mut route.overflow);
+                }
+            }
+            Operation::Emit(emit) if self.has_memory_pressure() && is_supported() => {
+                for route in emit.events.iter_mut().flat_map(|event| &mut event.routes) {
+                    mark(&route.target, route.dead_letter, &mut route.overflow);
+                }
+            }
+            _ => {}
+        }
     }
 }

@@ -1,6 +1,7 @@
 //! Dispatches an authorised request to its action.
 
 use hikyaku_aws::tag_list::{TagList, Tags};
+use hikyaku_delivery::PARSED_BYTES;
 use hikyaku_events::error::{ErrorCode, EventsError};
 use hikyaku_events::pattern;
 use hikyaku_events::request::Operation;
@@ -69,6 +70,10 @@ pub(super) async fn run(operation: Operation, call: &Call<'_>) -> Result<Vec<u8>
             .await
             .map(empty),
         Operation::TestEventPattern { pattern, event } => {
+            let slots = &call.delivery.event_memory;
+            let _memory = slots
+                .enter(call.tenant.id, event.len() * PARSED_BYTES)
+                .await;
             // At worst, every condition is tested against every value, and each takes two bytes.
             let tests = pattern.len() * event.len() / 4;
             let result = call.compute(tests.min(pattern::TESTS_MAX), || {

@@ -3,6 +3,7 @@
 use hikyaku_aws::page::Page;
 use hikyaku_aws::tag_list::Tags;
 use hikyaku_cluster::ControlError;
+use hikyaku_delivery::records::check_tags;
 use hikyaku_events::arn::{DEFAULT_BUS, bus_arn};
 use hikyaku_events::bus::BusSettings;
 use hikyaku_events::error::EventsError;
@@ -19,6 +20,9 @@ pub(super) async fn create(
     tags: Tags,
 ) -> Result<CreatedBus, EventsError> {
     let name = &call.resources().bus_name;
+    check_tags(call.node, &tags)
+        .await
+        .map_err(EventsError::validation)?;
     let command = CreateSource {
         definition: settings.encode(),
         tags,
@@ -51,6 +55,11 @@ pub(super) async fn delete(call: &Call<'_>) -> Result<(), EventsError> {
 }
 
 pub(super) async fn change(call: &Call<'_>, change: SourceChange) -> Result<(), EventsError> {
+    if let SourceChange::Tag(tags) = &change {
+        check_tags(call.node, tags)
+            .await
+            .map_err(EventsError::validation)?;
+    }
     let bus = id_for_write(call).await?;
     let changed = call.node.change_source(bus, change).await;
     changed.map_err(|error| of_change(call, error))

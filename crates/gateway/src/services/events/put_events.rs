@@ -6,14 +6,20 @@
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
+use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::{CallError, draw_uuids};
 use hikyaku_delivery::PublishError;
-use hikyaku_delivery::routing::{self, Origin, Routed, Routing, RoutingError};
+use hikyaku_delivery::records::arn_of;
+use hikyaku_delivery::routing::{Command, Origin, Routed, Routing, RoutingError};
+use hikyaku_delivery::{Allowances, EMIT_BYTES_MAX, FullSubscriber};
 use hikyaku_events::arn::DEFAULT_BUS;
 use hikyaku_events::error::EventsError;
 use hikyaku_events::put_events::{Entry, EntryError, PutEventsResponse};
+use hikyaku_metadata::QueueRole;
 use hikyaku_metadata::{QueueRecord, SourceKind};
 use hikyaku_queue::Emit;
+use hikyaku_queue::{EmitError, QueueId, SubscriptionId};
+use hikyaku_sns::topic_attributes::ON_FULL_SUBSCRIBER;
 use hikyaku_sqs::message::body::first_forbidden;
 use hikyaku_sqs::message::stored::MessageId;
 
@@ -28,8 +34,7 @@ struct Submission<'a> {
     id: MessageId,
     /// Empty if the entry is invalid.
     json: String,
-    /// Whether it has been paced and counted towards the storage limit.
-    is_admitted: bool,
+    is_paced: bool,
     outcome: Option<Result<(), Rejection>>,
 }
 
@@ -85,40 +90,85 @@ async fn put(
     call: &Call<'_>,
 ) {
     call.tally.set_queue(bus);
-    let mut admitted = Vec::with_capacity(submissions.len());
+    let mut command = Command::default();
     for submission in submissions {
         match submission.route(bus, is_current, call).await {
-            Ok(Some(routed)) => admitted.push((submission, routed)),
+            Ok(Some((routed, allowances))) => {
+                if !command.has_room_for(&routed, EMIT_BYTES_MAX) {
+                    store(bus, std::mem::take(&mut command), is_current, call).await;
+                }
+                let receivers = receivers(&routed);
+                command.push((submission, allowances, receivers), routed);
+            }
             Ok(None) => {}
             Err(rejection) => submission.outcome = Some(Err(rejection)),
         }
     }
+    if !command.events.is_empty() {
+        store(bus, command, is_current, call).await;
+    }
+}
+
+async fn store(
+    bus: &QueueRecord,
+    command: Command<(&mut Submission<'_>, Allowances<'_>, Receivers)>,
+    is_current: bool,
+    call: &Call<'_>,
+) {
     let config = &call.delivery.config;
-    for (submissions, events, bodies) in routing::commands(admitted) {
-        let emit = Emit {
-            events,
-            backlog_max: config.backlog_messages,
-            is_current,
-        };
-        let partition = call.node.partition_for(bus, None);
-        let results = call
-            .delivery
-            .emit(bus, partition, (emit, bodies), config.await_delivery)
-            .await;
-        for (position, submission) in submissions.into_iter().enumerate() {
-            submission.outcome = match &results {
-                Ok(results) => Some(results[position].map_err(|error| {
-                    Rejection::entry("ThrottlingException", format!("Try again later: {error}."))
-                })),
-                Err(
+    let emit = Emit {
+        events: command.events,
+        backlog_max: config.backlog_messages,
+        is_current,
+    };
+    let partition = call.node.partition_for(bus, None);
+    let results = call
+        .delivery
+        .emit(
+            bus,
+            partition,
+            (emit, command.bodies),
+            config.await_delivery,
+        )
+        .await;
+    for (position, (submission, mut allowances, receivers)) in
+        command.labels.into_iter().enumerate()
+    {
+        submission.outcome = match &results {
+            Ok(results) => Some(results[position].map_err(|error| {
+                allowances.cancel();
+                match error {
+                    EmitError::BacklogFull(id) => {
+                        Rejection::full(FullSubscriber { id, tenant: None }, &receivers, call)
+                    }
+                    error => Rejection::entry(
+                        "ThrottlingException",
+                        format!("Try again later: {error}."),
+                    ),
+                }
+            })),
+            Err(error) => {
+                allowances.cancel_unless_stored(error);
+                match error {
                     PublishError::Outdated
                     | PublishError::BacklogFull(_)
-                    | PublishError::Call(CallError::QueueGone),
-                ) => None,
-                Err(PublishError::Call(error)) => Some(Err(Rejection::Request(of_call(*error)))),
-            };
-        }
+                    | PublishError::Call(CallError::QueueGone) => None,
+                    PublishError::Call(error) => Some(Err(Rejection::Request(of_call(*error)))),
+                }
+            }
+        };
     }
+}
+
+/// The queue of each target and subscription, for an error's text.
+type Receivers = Vec<(SubscriptionId, QueueId)>;
+
+fn receivers(routed: &Routed) -> Receivers {
+    let queues = routed.emission.routes.iter().filter_map(|route| {
+        let target = route.target.as_ref().ok().or(route.dead_letter.as_ref())?;
+        Some((route.source, target.destination.queue))
+    });
+    queues.collect()
 }
 
 fn respond(submissions: Vec<Submission<'_>>, call: &Call<'_>) -> Result<Vec<u8>, EventsError> {
@@ -166,18 +216,18 @@ impl<'a> Submission<'a> {
             entry,
             id,
             json,
-            is_admitted: false,
+            is_paced: false,
             outcome,
         }
     }
 
     /// Its routes, once its tenant may add them; `None` if they need a newer catalogue.
-    async fn route(
+    async fn route<'c>(
         &mut self,
         bus: &QueueRecord,
         is_current: bool,
-        call: &Call<'_>,
-    ) -> Result<Option<Routed>, Rejection> {
+        call: &Call<'c>,
+    ) -> Result<Option<(Routed, Allowances<'c>)>, Rejection> {
         let trace_header = self.entry.trace_header.as_deref().or(call.trace_header);
         let origin = Origin {
             id: self.id,
@@ -185,21 +235,21 @@ impl<'a> Submission<'a> {
             trace_header: trace_header.filter(|header| first_forbidden(header).is_none()),
         };
         let routing = Routing::new(call.delivery, bus).in_turn(call.turn);
-        let routed = routing.event(&self.json, origin).await?;
+        let mut routed = routing.event(&self.json, origin).await?;
         call.tally.add_cost(routed.cost);
         if routed.has_unresolved_target && !is_current {
             return Ok(None);
         }
-        let bytes = routed.stored_bytes();
-        if bytes > 0 && !std::mem::replace(&mut self.is_admitted, true) {
-            pace_copies(call, bus.tenant, routed.copies())
-                .await
-                .map_err(|error| Rejection::Request(error.into()))?;
-            for room in quotas::admit_messages(call, bus.tenant, std::iter::once(bytes)).await {
-                room?;
-            }
+        if routed.stored_bytes() > 0 && !std::mem::replace(&mut self.is_paced, true) {
+            let paced = pace_copies(call, bus.tenant, routed.copies()).await;
+            paced.map_err(|error| Rejection::Request(error.into()))?;
         }
-        Ok(Some(routed))
+        match call.delivery.admit_routed(&mut routed).await {
+            Ok(allowances) => Ok(Some((routed, allowances))),
+            Err(full) if is_current => Err(Rejection::full(full, &receivers(&routed), call)),
+            // The target may have just been removed or changed.
+            Err(_) => Ok(None),
+        }
     }
 
     /// Accepts an entry whose bus has no record, as AWS does. The default bus has none before its first rule.
@@ -225,27 +275,59 @@ impl Rejection {
     fn entry(code: &'static str, message: String) -> Self {
         Self::Entry(EntryError::new(code, message))
     }
+
+    /// Names a target that has no room, but not the subscribers of another tenant's topic.
+    fn full(full: FullSubscriber, receivers: &Receivers, call: &Call<'_>) -> Self {
+        let catalogue = call.node.catalogue();
+        let topic = catalogue
+            .subscription(full.id)
+            .and_then(|record| catalogue.get(record.key.topic));
+        let queue = receivers
+            .iter()
+            .find(|(id, _)| *id == full.id)
+            .and_then(|(_, queue)| catalogue.get(*queue));
+        let target = match (topic, queue) {
+            (Some(topic), queue)
+                if topic.tenant != call.tenant.id
+                    || queue
+                        .as_ref()
+                        .is_none_or(|queue| queue.role() != QueueRole::Queue) =>
+            {
+                format!("a subscriber of {}", arn_of(&topic, call.region))
+            }
+            (_, Some(queue)) => format!(
+                "arn:aws:sqs:{}:{}:{}",
+                call.region, queue.tenant, queue.name
+            ),
+            (_, None) => "a target".to_owned(),
+        };
+        let remedies = format!(
+            "The backlog of {target} is full. Consume its messages, give the target a dead-letter queue with room, remove it, \
+             or tag the bus with {ON_FULL_SUBSCRIBER}=Skip."
+        );
+        match quotas::own_storage_exceeded(call, full, call.tenant.id) {
+            Some(QuotaExceeded::Queues(quota) | QuotaExceeded::StoredBytes(quota)) => {
+                let Quota { name, value } = quota;
+                let message = format!(
+                    "The account has reached its limit of stored bytes ({name} = {value}). {remedies}"
+                );
+                Self::entry("LimitExceededException", message)
+            }
+            None => Self::entry("ThrottlingException", remedies),
+        }
+    }
 }
 
 impl From<RoutingError> for Rejection {
     fn from(error: RoutingError) -> Self {
         match error {
             RoutingError::Unavailable => Self::Request(unavailable()),
+            RoutingError::NoMemory => Self::Request(AwsError::throttled().into()),
             RoutingError::Unreadable => Self::Request(unreadable()),
             RoutingError::TooLarge | RoutingError::TooExpensive => Self::entry(
                 "InvalidArgument",
                 format!("Parameter Detail is not valid. Reason: {error}."),
             ),
         }
-    }
-}
-
-impl From<QuotaExceeded> for Rejection {
-    fn from(exceeded: QuotaExceeded) -> Self {
-        let (QuotaExceeded::Queues(quota) | QuotaExceeded::StoredBytes(quota)) = exceeded;
-        let Quota { name, value } = quota;
-        let message =
-            format!("The account has reached its limit of stored bytes ({name} = {value}).");
-        Self::entry("LimitExceededException", message)
     }
 }

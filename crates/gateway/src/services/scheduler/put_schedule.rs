@@ -43,10 +43,11 @@ pub(super) async fn run(
         let (stored, now_ms) = found.map_err(of_call)?;
         (schedule.created_ms, schedule.modified_ms) = (now_ms, now_ms);
         schedule.check_dates()?;
+        let mut _creation = None;
         let previous = match stored {
             None if is_new => {
                 let admitted = call.node.admit_schedule(call.tenant.id).await;
-                admitted.map_err(|limit| over_limit(limit, "schedules"))?;
+                _creation = admitted.map_err(|limit| over_limit(limit, "schedules"))?;
                 None
             }
             None => return Err(SchedulerError::no_schedule(&arn.name)),

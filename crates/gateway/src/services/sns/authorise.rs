@@ -13,6 +13,7 @@ use hikyaku_sns::action::Action;
 use hikyaku_sns::arn::{SubscriptionArn, TopicArn};
 use hikyaku_sns::error::{ErrorCode, SnsError};
 use hikyaku_sns::request::{Request, Target};
+use hikyaku_sns::topic_attributes::ON_FULL_SUBSCRIBER;
 
 use super::call::{Call, Resources};
 use super::errors::unavailable;
@@ -172,7 +173,16 @@ fn decide_for(
     };
     // An anonymous caller owns nothing, not even the topics that it would create.
     let is_ownerless = call.tenant.principal.is_anonymous() && topic.is_none();
-    match evaluate(call, call.action.in_policies(), &request.tags(), &resource) {
+    let tags = request.tags();
+    let decide = |action: Action| evaluate(call, action.in_policies(), &tags, &resource);
+    // That tag has the effect of an attribute.
+    let sets_attribute = topic.is_some() && tags.iter().any(|(key, _)| *key == ON_FULL_SUBSCRIBER);
+    match decide(call.action) {
+        Decision::Allowed
+            if sets_attribute && decide(Action::SetTopicAttributes) != Decision::Allowed =>
+        {
+            Err(denied(call, arn))
+        }
         Decision::Allowed if !is_ownerless => Ok(()),
         _ => Err(denied(call, arn)),
     }

@@ -1,7 +1,7 @@
 //! `Publish` and `PublishBatch`.
 //!
 //! Messages are matched against this node's copy of the catalogue. If the partition knows newer subscriptions, or if a
-//! delivery would fail for a queue that may have just been created or allowed, they are matched again behind a barrier.
+//! delivery would fail for a reason that may have just been removed, they are matched again behind a barrier.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,14 +11,17 @@ use futures_util::future::join_all;
 use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::draw_uuids;
 use hikyaku_delivery::PublishError;
+use hikyaku_delivery::costs::ROUTE_BYTES;
 use hikyaku_delivery::costs::{
     BYTES_PER_COPY, QUICK_TESTS, SIGNED_COST, SUBSCRIPTIONS_PER_COST, TESTS_MAX, TESTS_PER_COST,
 };
 use hikyaku_delivery::records::facts_of;
+use hikyaku_delivery::records::skips_full_subscribers;
+use hikyaku_delivery::{BodyCharge, FullSubscriber, NoMemory};
 use hikyaku_delivery::{FanOut, Plan};
 use hikyaku_queue::{self as queue, PartitionId, Publish, SendMessage, Sent};
 use hikyaku_sns::arn::TopicArn;
-use hikyaku_sns::error::{ErrorCode, SnsError};
+use hikyaku_sns::error::SnsError;
 use hikyaku_sns::message::Message;
 use hikyaku_sns::publication::{Occasion, Publication};
 use hikyaku_sns::request::WireMessage;
@@ -147,15 +150,39 @@ async fn publish_to(
             call.refresh().await?;
         }
         let plan = plan(call).await?;
-        let fan_out = match_subscriptions(&plan, &topic_arn, messages, call).await?;
+        let mut memory = BodyCharge::default();
+        let routes = plan.subscriptions.len()
+            * if plan.topic.is_fifo() {
+                messages.len()
+            } else {
+                1
+            };
+        let charged = memory.grow_to(call.node, plan.topic.tenant, routes * ROUTE_BYTES);
+        charged.map_err(|NoMemory| AwsError::throttled())?;
+        let mut fan_out = match_subscriptions(&plan, &topic_arn, messages, call).await?;
         if fan_out.has_unresolved_queue && !is_current {
             continue;
         }
         if !std::mem::replace(&mut is_paced, true) {
             pace(&plan, &fan_out, messages, call).await?;
         }
-        let sizes = storage_quota::admit(&plan.topic, &topic_arn, &fan_out, messages, call).await?;
-        let (mut heads, bodies) = encode(&plan, &fan_out, &topic_arn, messages, call).await?;
+        if skips_full_subscribers(call.node, &plan.topic) {
+            fan_out.allow_skips();
+        }
+        let rejection = |full| storage_quota::rejection(full, &plan.topic, arn, call);
+        let admitted =
+            storage_quota::admit_copies(&plan.topic, &topic_arn, &mut fan_out, messages, call)
+                .await;
+        let (sizes, mut allowances) = match admitted {
+            Ok(admitted) => admitted,
+            Err(full) if is_current => return Err(rejection(full)),
+            Err(_) => continue,
+        };
+        let encoded = async {
+            storage_quota::admit_to_archive(&plan.topic, &sizes, call).await?;
+            encode(&plan, &fan_out, &topic_arn, messages, call).await
+        };
+        let (mut heads, bodies) = encoded.await.inspect_err(|_| allowances.cancel())?;
         for (head, size) in heads.iter_mut().zip(sizes) {
             head.size_bytes = u32::try_from(size).expect("an envelope is at most a few MiB");
         }
@@ -174,6 +201,7 @@ async fn publish_to(
                 topics.config.await_delivery,
             )
             .await
+            .inspect_err(|error| allowances.cancel_unless_stored(error))
         {
             Ok(sent) => {
                 messages
@@ -182,12 +210,8 @@ async fn publish_to(
                 return Ok(sent);
             }
             Err(PublishError::Outdated) => {}
-            Err(PublishError::BacklogFull(subscription)) => {
-                let message = format!(
-                    "The backlog of the subscription {} is full. Try again later.",
-                    arn.subscription(subscription.0)
-                );
-                return Err(SnsError::new(ErrorCode::Throttled, message));
+            Err(PublishError::BacklogFull(id)) => {
+                return Err(rejection(FullSubscriber { id, tenant: None }));
             }
             Err(PublishError::Call(error)) => return Err(of_call(error)),
         }

@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::ControlError;
+use hikyaku_delivery::records::check_tags;
 use hikyaku_delivery::records::{attributes_of, to_metadata};
 use hikyaku_metadata::{
     CreateQueue, CreateTopic, DeleteQueueError, QueueRecord, SubscriptionState, TagQueue,
@@ -29,6 +30,9 @@ pub(crate) async fn create(
     tags: Tags,
 ) -> Result<TopicArn, SnsError> {
     let given = TopicAttributes::of_new(name, given)?;
+    check_tags(call.node, &tags)
+        .await
+        .map_err(SnsError::invalid)?;
     let arn = TopicArn {
         region: call.region.to_owned(),
         account: call.tenant.account.clone(),
@@ -188,6 +192,9 @@ async fn update(
 
 pub(crate) async fn tag(call: &Call<'_>, tags: Tags) -> Result<(), SnsError> {
     let queue = call.topic()?.descriptor.id;
+    check_tags(call.node, &tags)
+        .await
+        .map_err(SnsError::invalid)?;
     call.node
         .tag_queue(TagQueue { queue, tags })
         .await

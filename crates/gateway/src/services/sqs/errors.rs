@@ -112,8 +112,8 @@ pub(crate) fn of_entry(error: SqsError) -> SqsError {
 }
 
 fn memory_full() -> SqsError {
-    let text = "The account's queues exceed their share of the memory for queue state (limits.memory_bytes). \
-                Receive and delete messages, or try again later.";
+    let text = "The memory for queue state (limits.memory_bytes) has no more room for this account. \
+                Delete messages, including those in flight, or try again later.";
     SqsError::new(ErrorCode::RequestThrottled, text)
 }
 

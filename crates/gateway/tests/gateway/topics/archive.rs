@@ -150,9 +150,13 @@ async fn new_messages_follow_in_order_and_each_once_while_publishing_continues()
     let subscription = archive.subscribe().await;
     let members = json!({ "QueueName": "ballast" });
     fixture.operate(BOB, "CreateQueue", members).await;
-    let members = json!({ "QueueUrl": "ballast", "MessageBody": "full" });
-    fixture.operate(BOB, "SendMessage", members).await;
-    fixture.set_limit(BOB, Limit::StoredBytes, Some(1)).await;
+    let members = json!({ "QueueUrl": "ballast", "MessageBody": "x".repeat(1 << 20) });
+    for _ in 0..2 {
+        fixture.operate(BOB, "SendMessage", members.clone()).await;
+    }
+    fixture
+        .set_limit(BOB, Limit::StoredBytes, Some(2 << 20))
+        .await;
     sleep(Duration::from_secs(3)).await;
 
     let period = json!({ "StartingPoint": start });
@@ -261,7 +265,7 @@ async fn the_held_replay_of_another_tenant_does_not_keep_the_archive_for_ever() 
         let archived: u64 = node
             .partitions()
             .iter()
-            .filter_map(|partition| Some(partition.charges(node.catalogue()).get(&queue)?.history))
+            .filter_map(|partition| Some(partition.charges().get(&queue)?.history))
             .sum();
         (topic["Subscriptions"][0].take().to_string(), archived)
     };

@@ -49,7 +49,7 @@ async fn a_tenant_at_its_storage_limit_cannot_publish_or_subscribe_a_url() {
     fixture
         .set_limit(ALICE, Limit::StoredBytes, Some(1_000))
         .await;
-    let body = "x".repeat(1_000);
+    let body = "x".repeat(1_500);
     fixture.publish(ALICE, &topic, &body).await.unwrap();
     sleep(Duration::from_secs(3)).await;
     let result = fixture.publish(ALICE, &topic, &body).await;

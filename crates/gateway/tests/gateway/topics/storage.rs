@@ -3,22 +3,19 @@
 use std::time::Duration;
 
 use hikyaku_cluster::StorageCharge;
-use hikyaku_gateway::GatewayConfig;
 use hikyaku_metadata::{Limit, SetTenantState, TenantState};
 use serde_json::json;
 use tokio::time::sleep;
 
 use super::fixture::{Fixture, tenant};
-use crate::signers::{ALICE, BOB, Signer};
+use crate::contract::sns::wire;
+use crate::signers::{ALICE, BOB, Signer, form_request, send_signed};
 use crate::tenant_isolation::arn_of;
 
 const LIMIT: u64 = 10_000;
 
 /// Longer than the reports of stored bytes and the relay's retries take, on the paused clock.
 const SETTLED: Duration = Duration::from_secs(5);
-
-/// Several grace periods for inherited bytes above the limit.
-const DISCARDED: Duration = Duration::from_secs(60);
 
 /// Alice and Bob, each with the same limit and the queues `inbox` and `ballast`.
 struct Tenants(Fixture);
@@ -30,13 +27,7 @@ fn body(number: usize) -> String {
 
 impl Tenants {
     async fn start() -> Self {
-        let mut config = GatewayConfig::default();
-        config.topics.inherited_grace_ms = 10_000;
-        Self::start_with(config).await
-    }
-
-    async fn start_with(config: GatewayConfig) -> Self {
-        let fixture = Fixture::start_with(config).await;
+        let fixture = Fixture::start().await;
         for owner in [ALICE, BOB] {
             for name in ["inbox", "ballast"] {
                 fixture.queue(owner, name, "arn:aws:sns:*:*:*").await;
@@ -98,6 +89,18 @@ impl Tenants {
         }
     }
 
+    /// Alice's topic with her own `inbox` and that of Bob, whose storage and allowance are full. Returns the topic, Bob's
+    /// subscription and his backlog.
+    async fn with_full_customer(&self) -> (String, String, Vec<String>) {
+        let (topic, subscription) = self.connect(ALICE, "t", BOB).await;
+        self.store(BOB, LIMIT).await;
+        let published = self.publish(ALICE, &topic, 10).await;
+        self.0
+            .subscribe(ALICE, &topic, &arn_of(ALICE, "inbox"))
+            .await;
+        (topic, subscription, published)
+    }
+
     async fn waiting_items(&self) -> u64 {
         self.0.metric("hikyaku_topic_backlog_messages").await as u64
     }
@@ -122,109 +125,6 @@ async fn a_foreign_message_that_does_not_fit_blocks_no_publish_behind_it() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_tenant_whose_backlog_fills_its_limit_still_gets_deliveries() {
-    let tenants = Tenants::start().await;
-    let (to_bob, _) = tenants.connect(ALICE, "t", BOB).await;
-    let (to_alice, _) = tenants.connect(BOB, "t", ALICE).await;
-    tenants.store(BOB, LIMIT).await;
-    let published = tenants.publish(ALICE, &to_bob, 10).await;
-    assert_eq!(tenants.0.charge(ALICE).await.backlog, LIMIT);
-    tenants
-        .0
-        .set_limit(BOB, Limit::StoredBytes, Some(LIMIT + 1_000))
-        .await;
-    tenants.0.publish(BOB, &to_alice, "reply").await.unwrap();
-
-    assert_eq!(tenants.consume(ALICE).await, ["reply"]);
-    tenants.0.drain(BOB, "ballast").await;
-    assert_eq!(tenants.consume(BOB).await, published);
-    assert_eq!(tenants.0.charge(ALICE).await, StorageCharge::default());
-}
-
-#[tokio::test(crate = "seeded", start_paused = true)]
-async fn unsubscribing_a_full_queue_frees_the_publisher_and_loses_nothing() {
-    let tenants = Tenants::start().await;
-    let (topic, subscription) = tenants.connect(ALICE, "t", BOB).await;
-    tenants.store(BOB, LIMIT).await;
-    let published = tenants.publish(ALICE, &topic, 10).await;
-    let (code, _) = tenants.0.publish(ALICE, &topic, "m").await.unwrap_err();
-    assert_eq!(code, "OverLimit");
-
-    tenants
-        .0
-        .sns(
-            ALICE,
-            "Unsubscribe",
-            json!({ "SubscriptionArn": subscription }),
-        )
-        .await;
-    sleep(SETTLED).await;
-    tenants.store(ALICE, LIMIT).await;
-    assert_eq!(tenants.0.charge(BOB).await.inherited, LIMIT);
-    tenants.0.drain(BOB, "ballast").await;
-    assert_eq!(tenants.consume(BOB).await, published);
-    assert_eq!(tenants.0.charge(BOB).await, StorageCharge::default());
-}
-
-#[tokio::test(crate = "seeded", start_paused = true)]
-async fn the_backlogs_of_deleted_topics_are_charged_and_bounded_behind_a_live_one() {
-    let tenants = Tenants::start().await;
-    tenants.store(BOB, LIMIT).await;
-    let (live, _) = tenants.connect(ALICE, "live", BOB).await;
-    for _ in 0..4 {
-        tenants.0.publish(ALICE, &live, "live").await.unwrap();
-    }
-    for _ in 0..3 {
-        let (topic, _) = tenants.connect(ALICE, "t", BOB).await;
-        tenants.publish(ALICE, &topic, 9).await;
-        tenants.delete_topic(&topic).await;
-        sleep(DISCARDED).await;
-        let inherited = tenants.0.charge(BOB).await.inherited;
-        assert_eq!(inherited, (tenants.waiting_items().await - 4) * 1_000);
-        // Each of up to four outboxes rounds its part to whole messages.
-        assert!((LIMIT - 4_000..=LIMIT).contains(&inherited), "{inherited}");
-    }
-
-    tenants.0.drain(BOB, "ballast").await;
-    let arrived = tenants.consume(BOB).await;
-    assert_eq!(arrived.iter().filter(|body| *body == "live").count(), 4);
-    let dropped = tenants.0.metric("hikyaku_topic_dropped_total").await;
-    assert_eq!(arrived.len() + dropped as usize, 4 + 3 * 9);
-}
-
-#[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_dead_letter_queue_takes_what_a_full_tenant_cannot_inherit() {
-    let tenants = Tenants::start().await;
-    tenants.0.set_limit(ALICE, Limit::StoredBytes, None).await;
-    tenants.store(BOB, LIMIT).await;
-    let (topic, subscription) = tenants.connect(ALICE, "t", BOB).await;
-    let policy = json!({ "Statement": [{
-        "Effect": "Allow", "Principal": { "Service": "sns.amazonaws.com" }, "Action": "sqs:SendMessage",
-        "Condition": { "ArnEquals": { "aws:SourceArn": topic } },
-    }] });
-    let members = json!({ "QueueUrl": "inbox", "Attributes": { "Policy": policy.to_string() } });
-    tenants
-        .0
-        .operate(ALICE, "SetQueueAttributes", members)
-        .await;
-    let redrive = json!({ "deadLetterTargetArn": arn_of(ALICE, "inbox") });
-    tenants
-        .0
-        .set(BOB, &subscription, "RedrivePolicy", redrive)
-        .await;
-    let published = tenants.publish(ALICE, &topic, 15).await;
-    tenants.delete_topic(&topic).await;
-    sleep(DISCARDED).await;
-
-    let mut arrived = tenants.consume(ALICE).await;
-    assert!(arrived.len() >= 5, "{}", arrived.len());
-    tenants.0.drain(BOB, "ballast").await;
-    arrived.extend(tenants.consume(BOB).await);
-    arrived.sort();
-    assert_eq!(arrived, published);
-}
-
-#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_backlog_of_a_deleted_tenant_counts_for_its_queue_until_that_is_deleted() {
     let tenants = Tenants::start().await;
     let (topic, _) = tenants.connect(BOB, "t", ALICE).await;
@@ -237,7 +137,7 @@ async fn the_backlog_of_a_deleted_tenant_counts_for_its_queue_until_that_is_dele
     tenants.0.0.node.set_tenant_state(deletion).await.unwrap();
     sleep(SETTLED).await;
     assert_eq!(tenants.0.charge(BOB).await, StorageCharge::default());
-    assert_eq!(tenants.0.charge(ALICE).await.inherited, 3_000);
+    assert_eq!(tenants.0.charge(ALICE).await.backlog, 3_000);
 
     tenants
         .0
@@ -246,44 +146,6 @@ async fn the_backlog_of_a_deleted_tenant_counts_for_its_queue_until_that_is_dele
     sleep(SETTLED).await;
     assert_eq!(tenants.0.charge(ALICE).await.total(), LIMIT);
     assert_eq!(tenants.waiting_items().await, 0);
-}
-
-#[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_replay_behind_a_foreign_message_shows_why_it_waits_and_proceeds_with_a_full_history() {
-    let tenants = Tenants::start().await;
-    let history =
-        json!({ "QueueUrl": "inbox", "Attributes": { "Hikyaku.HistorySeconds": "3600" } });
-    tenants.0.operate(BOB, "SetQueueAttributes", history).await;
-    let (topic, _) = tenants.connect(ALICE, "t", BOB).await;
-    tenants.publish(ALICE, &topic, 10).await;
-    assert_eq!(tenants.consume(BOB).await.len(), 10);
-    // Only a topic in the partition of the queue shares an outbox with its replay.
-    for name in ["a", "b", "c", "d"] {
-        let (topic, _) = tenants.connect(ALICE, name, BOB).await;
-        tenants.publish(ALICE, &topic, 1).await;
-    }
-    assert_eq!(tenants.waiting_items().await, 4);
-
-    tenants
-        .0
-        .set_limit(BOB, Limit::StoredBytes, Some(LIMIT / 2))
-        .await;
-    let inbox = json!({ "QueueUrl": "inbox" });
-    tenants.0.operate(BOB, "StartReplay", inbox.clone()).await;
-    // A lasting delay is recorded every 30 s.
-    sleep(Duration::from_secs(30)).await;
-    let described = tenants.0.operate(BOB, "DescribeReplay", inbox).await;
-    assert_eq!(
-        described["Replay"]["DelayReason"], "the queue's owner is at its limit of stored bytes",
-        "{described}"
-    );
-
-    tenants
-        .0
-        .set_limit(BOB, Limit::StoredBytes, Some(LIMIT))
-        .await;
-    let arrived = tenants.consume(BOB).await;
-    assert!((0..10).all(|number| arrived.contains(&body(number))));
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -301,8 +163,15 @@ async fn envelopes_count_when_they_are_published() {
     }
     sleep(SETTLED).await;
     let stored = tenants.0.charge(ALICE).await.total();
-    assert!((LIMIT * 2 / 3..=LIMIT).contains(&stored), "{stored}");
-    assert_eq!(tenants.0.drain(ALICE, "a").await.len(), accepted);
+    assert!((LIMIT * 5 / 3..=2 * LIMIT).contains(&stored), "{stored}");
+    let mut arrived = 0;
+    for _ in 0..2 {
+        for name in ["a", "b", "c"] {
+            arrived += tenants.0.drain(ALICE, name).await.len();
+        }
+        sleep(SETTLED).await;
+    }
+    assert_eq!(arrived, 3 * accepted);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -324,31 +193,206 @@ async fn envelopes_count_when_they_reach_another_tenant() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn by_default_an_inherited_backlog_outlasts_the_restart_of_its_consumer() {
-    let tenants = Tenants::start_with(GatewayConfig::default()).await;
+async fn a_full_customer_is_charged_for_its_backlog_and_named_in_the_rejection() {
+    let tenants = Tenants::start().await;
+    let (topic, subscription, _) = tenants.with_full_customer().await;
+
+    // A rejected publish must not use up the room of the other subscriber either.
+    for _ in 0..30 {
+        let (code, message) = tenants
+            .0
+            .publish(ALICE, &topic, &body(0))
+            .await
+            .unwrap_err();
+        assert_eq!(code, "Throttled");
+        for part in [
+            &subscription,
+            &arn_of(BOB, "inbox"),
+            "dead-letter queue",
+            "Hikyaku.OnFullSubscriber=Skip",
+        ] {
+            assert!(message.contains(part), "{message}");
+        }
+    }
+
+    tenants.store(ALICE, LIMIT).await;
+    assert_eq!(tenants.0.charge(ALICE).await.total(), LIMIT);
+    assert_eq!(tenants.0.charge(BOB).await.backlog, LIMIT);
+    assert!(tenants.consume(ALICE).await.is_empty());
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_accepted_copy_outlasts_its_subscription_and_its_topic() {
+    let tenants = Tenants::start().await;
+    let (topic, subscription, published) = tenants.with_full_customer().await;
     tenants
         .0
         .set_limit(BOB, Limit::StoredBytes, Some(1_000))
         .await;
-    let (topic, _) = tenants.connect(ALICE, "t", BOB).await;
-    let published = tenants.publish(ALICE, &topic, 4).await;
+
+    tenants
+        .0
+        .sns(
+            ALICE,
+            "Unsubscribe",
+            json!({ "SubscriptionArn": subscription }),
+        )
+        .await;
+    tenants
+        .0
+        .publish(ALICE, &topic, "for the others")
+        .await
+        .unwrap();
     tenants.delete_topic(&topic).await;
-    sleep(DISCARDED).await;
+    sleep(Duration::from_secs(400)).await;
+
+    tenants.0.drain(BOB, "ballast").await;
+    assert_eq!(tenants.consume(BOB).await, published);
+    assert_eq!(tenants.0.charge(BOB).await, StorageCharge::default());
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn the_backlogs_of_deleted_topics_stay_within_one_allowance() {
+    let tenants = Tenants::start().await;
+    let mut accepted = 0;
+    for _ in 0..5 {
+        let (topic, _) = tenants.connect(ALICE, "t", ALICE).await;
+        for number in 0..9 {
+            match tenants.0.publish(ALICE, &topic, &body(number)).await {
+                Ok(()) => accepted += 1,
+                Err((code, _)) => assert_eq!(code, "OverLimit"),
+            }
+        }
+        tenants.delete_topic(&topic).await;
+    }
+
+    assert_eq!(tenants.0.charge(ALICE).await.total(), 2 * LIMIT);
+    assert_eq!((accepted, tenants.consume(ALICE).await.len()), (20, 20));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_dead_letter_queue_takes_the_copies_of_a_full_subscriber_while_it_has_room() {
+    let tenants = Tenants::start().await;
+    let (topic, subscription, _) = tenants.with_full_customer().await;
+    let dead = tenants.0.queue(ALICE, "dead", &topic).await;
+    tenants
+        .0
+        .set(
+            BOB,
+            &subscription,
+            "RedrivePolicy",
+            json!({ "deadLetterTargetArn": dead }),
+        )
+        .await;
+
+    let published = tenants.publish(ALICE, &topic, 5).await;
+    assert_eq!(tenants.0.drain(ALICE, "dead").await, published);
+
+    tenants
+        .0
+        .set_limit(ALICE, Limit::StoredBytes, Some(3_400))
+        .await;
+    sleep(SETTLED).await;
+    tenants
+        .0
+        .publish(ALICE, &topic, &body(0))
+        .await
+        .unwrap_err();
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_topic_that_skips_serves_the_others_and_shows_the_count_to_both_tenants() {
+    let tenants = Tenants::start().await;
+    let (topic, subscription, backlog) = tenants.with_full_customer().await;
+    let set = |value| json!({ "TopicArn": topic, "AttributeName": "Hikyaku.OnFullSubscriber", "AttributeValue": value });
+    tenants
+        .0
+        .try_sns(ALICE, "SetTopicAttributes", set("skip"))
+        .await
+        .unwrap_err();
+    tenants
+        .0
+        .sns(ALICE, "SetTopicAttributes", set("Skip"))
+        .await;
+
+    let published = tenants.publish(ALICE, &topic, 3).await;
+
+    assert_eq!(tenants.consume(ALICE).await, published);
+    for caller in [ALICE, BOB] {
+        let shown = tenants
+            .0
+            .sns(
+                caller,
+                "GetSubscriptionAttributes",
+                json!({ "SubscriptionArn": subscription }),
+            )
+            .await;
+        assert_eq!(shown["Attributes"]["Hikyaku.SkippedMessages"], "3");
+    }
+    assert_eq!(tenants.0.metric("hikyaku_topic_skipped_total").await, 3.0);
+    assert_eq!(tenants.0.metric("hikyaku_topic_dropped_total").await, 0.0);
+    tenants.0.drain(BOB, "ballast").await;
+    assert_eq!(tenants.consume(BOB).await, backlog);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_replay_waits_for_room_and_says_so() {
+    let tenants = Tenants::start().await;
+    let history =
+        json!({ "QueueUrl": "inbox", "Attributes": { "Hikyaku.HistorySeconds": "3600" } });
+    tenants.0.operate(BOB, "SetQueueAttributes", history).await;
+    let (topic, _) = tenants.connect(ALICE, "t", BOB).await;
+    let published = tenants.publish(ALICE, &topic, 10).await;
+    assert_eq!(tenants.consume(BOB).await, published);
+    tenants
+        .0
+        .set_limit(BOB, Limit::StoredBytes, Some(LIMIT / 2))
+        .await;
+
+    let inbox = json!({ "QueueUrl": "inbox" });
+    tenants.0.operate(BOB, "StartReplay", inbox.clone()).await;
+    sleep(Duration::from_secs(30)).await;
+
+    let described = tenants.0.operate(BOB, "DescribeReplay", inbox).await;
+    assert_eq!(
+        described["Replay"]["DelayReason"], "the queue's owner is at its limit of stored bytes",
+        "{described}"
+    );
+    tenants
+        .0
+        .set_limit(BOB, Limit::StoredBytes, Some(LIMIT / 2 + 1_500))
+        .await;
     assert_eq!(tenants.consume(BOB).await, published);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_slow_consumer_keeps_an_inherited_backlog_above_its_limit() {
+async fn trace_headers_count_in_an_archive() {
     let tenants = Tenants::start().await;
-    tenants
+    let attributes =
+        json!({ "FifoTopic": "true", "ArchivePolicy": { "MessageRetentionPeriod": 1 } });
+    let created = tenants
         .0
-        .set_limit(BOB, Limit::StoredBytes, Some(1_000))
+        .sns(
+            ALICE,
+            "CreateTopic",
+            json!({ "Name": "t.fifo", "Attributes": attributes }),
+        )
         .await;
-    let (topic, _) = tenants.connect(ALICE, "t", BOB).await;
-    let published = tenants.publish(ALICE, &topic, 8).await;
-    tenants
-        .0
-        .sns(ALICE, "DeleteTopic", json!({ "TopicArn": topic }))
-        .await;
-    assert_eq!(tenants.consume(BOB).await, published);
+
+    let mut statuses = Vec::new();
+    for id in 0..3 {
+        let members = json!({ "TopicArn": created["TopicArn"], "Message": "m", "MessageGroupId": "g", "MessageDeduplicationId": id });
+        let mut request = form_request(&wire::form("Publish", &members));
+        request
+            .headers_mut()
+            .insert("x-amzn-trace-id", "t".repeat(4_256).parse().unwrap());
+        statuses.push(
+            send_signed(&mut tenants.0.0.client().await, ALICE, "sns", request)
+                .await
+                .status,
+        );
+    }
+
+    assert_eq!(statuses, [200, 200, 403]);
+    assert_eq!(tenants.0.charge(ALICE).await.history, 8_002);
 }

@@ -25,15 +25,25 @@ struct Released {
 }
 
 impl FairGroups {
-    /// Sets the limits, and visits every group. `now` is the time of the last advance.
+    /// Sets the limits. It reads every group, but moves only those that become held or free. `now` is the time of the last advance.
     pub fn set_limits(&mut self, cap: Option<u32>, rates: Option<&GroupRates>, now: u64) {
         self.cap = cap;
         self.burst = rates.map(|rates| rates.rate().burst());
-        let slots: Vec<u32> = self.by_key.iter().map(|(_, slot)| *slot).collect();
-        for slot in slots {
-            let until = rates.and_then(|rates| rates.empty_until(&self.group(slot).key, now));
-            self.throttled.set(slot, until);
-            self.reindex(slot);
+        let throttled = rates
+            .filter(|_| !self.is_empty())
+            .map(|rates| rates.throttled(now, |key| self.find_slot(key)));
+        self.throttled = throttled.unwrap_or_default();
+        for slot in 0..self.groups.len() as u32 {
+            let Some(group) = &self.groups[slot as usize] else {
+                continue;
+            };
+            let (is_held, held) = self.hold(slot);
+            if is_held != group.index_keys.is_held {
+                self.reindex(slot);
+            } else if held != group.held {
+                self.held_messages = self.held_messages + held - group.held;
+                self.group_mut(slot).held = held;
+            }
         }
     }
 

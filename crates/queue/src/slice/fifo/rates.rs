@@ -8,15 +8,23 @@ use crate::ids::PackedName;
 use crate::slice::group_rates::GroupRates;
 
 impl Fifo {
-    /// Sets the rate, and visits every group.
+    /// Sets the rate. It reads every group, but moves only those that get or lose their turn.
     pub fn set_group_rates(&mut self, rates: Option<GroupRates>) {
         let now = self.tracked.advanced_to();
+        let throttled = rates
+            .as_ref()
+            .map(|rates| rates.throttled(now, |key| self.find_slot(key)));
+        self.throttled = throttled.unwrap_or_default();
         self.group_rates = rates.map(Box::new);
         let slots: Vec<u32> = self.oldest.iter().map(|(_, slot)| slot).collect();
         for slot in slots {
-            self.throttled.set(slot, self.empty_until(slot));
-            self.set_allowance(slot, 0);
-            self.reindex(slot, now, false);
+            let has_token = self.throttled.until(slot).is_none();
+            if self.group(slot).turn.is_some() && has_token {
+                self.set_allowance(slot, self.allowance_if_ready(slot));
+            } else if self.group(slot).turn.is_some() || has_token {
+                self.set_allowance(slot, 0);
+                self.reindex(slot, now, false);
+            }
         }
     }
 
@@ -54,8 +62,12 @@ impl Fifo {
     }
 
     pub(super) fn set_allowance(&mut self, slot: u32, allowance: u32) {
-        let before = std::mem::replace(&mut self.group_mut(slot).allowance, allowance);
-        self.allowance = self.allowance + u64::from(allowance) - u64::from(before);
+        let before = self.group(slot).allowance;
+        // A write copies the groups that are shared with a checkpoint.
+        if allowance != before {
+            self.group_mut(slot).allowance = allowance;
+            self.allowance = self.allowance + u64::from(allowance) - u64::from(before);
+        }
     }
 
     /// The allowance of all groups at `now`, which may be ahead of the last advance; `None` without a rate.

@@ -1,0 +1,222 @@
+//! Admits copies of publishes, events, ticks and replays for the tenants that will receive them.
+//!
+//! A copy counts for its receiver from then on, and is never dropped for lack of room. Sends stop at a tenant's limit, and
+//! copies at twice that.
+
+use std::collections::BTreeMap;
+
+use hikyaku_cluster::extension::{Reservation, StoredBytes};
+use hikyaku_cluster::{CallError, StorageCharge};
+use hikyaku_metadata::{Limit, QueueRecord, TenantId};
+use hikyaku_queue::{Failure, Overflow, QueueId, SubscriptionId, Target};
+
+use crate::routing::Routed;
+use crate::{Delivery, PublishError};
+
+/// The room of the receivers of one publish or event. What it has admitted counts as stored unless it is cancelled.
+pub struct Allowances<'a> {
+    delivery: &'a Delivery,
+    /// The queues whose owners have a limit.
+    limited: BTreeMap<QueueId, Receiver>,
+    reservation: Reservation<'a>,
+}
+
+#[derive(Clone, Copy)]
+struct Receiver {
+    tenant: TenantId,
+    limit: u64,
+}
+
+/// A subscriber that has no room, not even among its dead letters.
+#[derive(Clone, Copy, Debug)]
+pub struct FullSubscriber {
+    /// Its subscription or target.
+    pub id: SubscriptionId,
+    /// The tenant whose allowance is used up; `None` if the backlog is at its own limit.
+    pub tenant: Option<TenantId>,
+}
+
+/// The parts of a route that depend on room.
+pub struct Copies<'r> {
+    /// The subscription or target.
+    pub id: SubscriptionId,
+    /// Becomes a failure if it has no room.
+    pub target: &'r mut Result<Target, Failure>,
+    /// Is removed if it has no room.
+    pub dead_letter: &'r mut Option<Target>,
+    /// Whether the copies may be skipped.
+    pub overflow: Overflow,
+    /// Their total size.
+    pub bytes: u64,
+}
+
+impl Delivery {
+    /// The limit on a tenant's stored bytes, if it has one.
+    pub(crate) fn storage_limit(&self, tenant: TenantId) -> Option<u64> {
+        let own = self
+            .node
+            .catalogue()
+            .limits_of(tenant)
+            .get(Limit::StoredBytes);
+        own.into_iter().chain(self.stored_bytes_max).min()
+    }
+
+    pub(crate) async fn refresh(&self, stored: &StoredBytes) {
+        let (router, catalogue) = (self.node.router(), self.node.catalogue());
+        stored
+            .refresh(|| router.stored_bytes_everywhere(catalogue))
+            .await;
+    }
+
+    /// The allowances of the owners of these queues. Without limits, it makes no request.
+    pub async fn allowances(&self, targets: &[Target]) -> Allowances<'_> {
+        let mut limited = BTreeMap::new();
+        let mut last: Option<(TenantId, Option<u64>)> = None;
+        for queue in targets.iter().map(|target| target.destination.queue) {
+            let Some(tenant) = self.node.catalogue().get(queue).map(|record| record.tenant) else {
+                continue;
+            };
+            last = last
+                .filter(|(known, _)| *known == tenant)
+                .or_else(|| Some((tenant, self.storage_limit(tenant))));
+            if let Some((_, Some(limit))) = last {
+                limited.insert(queue, Receiver { tenant, limit });
+            }
+        }
+        let stored = self.node.stored_bytes();
+        if !limited.is_empty() {
+            Box::pin(self.refresh(stored)).await;
+        }
+        Allowances {
+            delivery: self,
+            limited,
+            reservation: stored.reservation(),
+        }
+    }
+
+    /// Admits all copies of an event or a tick, or none.
+    pub async fn admit_routed(
+        &self,
+        routed: &mut Routed,
+    ) -> Result<Allowances<'_>, FullSubscriber> {
+        let emission = &mut routed.emission;
+        let targets: Vec<_> = emission
+            .routes
+            .iter()
+            .flat_map(|route| route.target.iter().chain(&route.dead_letter))
+            .copied()
+            .collect();
+        let mut allowances = self.allowances(&targets).await;
+        for route in &mut emission.routes {
+            allowances.admit(Copies {
+                id: route.source,
+                target: &mut route.target,
+                dead_letter: &mut route.dead_letter,
+                overflow: route.overflow,
+                bytes: emission.body_sizes[usize::from(route.body)].into(),
+            })?;
+        }
+        Ok(allowances)
+    }
+
+    /// Whether a queue's owner has room for a dead letter that another tenant delivers without an outbox.
+    pub(crate) async fn admit_dead_letter(&self, queue: &QueueRecord, size_bytes: u32) -> bool {
+        let Some(limit) = self.storage_limit(queue.tenant) else {
+            return true;
+        };
+        let stored = self.node.stored_bytes();
+        self.refresh(stored).await;
+        // It cannot be rejected, so its own size does not count.
+        stored
+            .admit_if(queue.tenant, size_bytes.into(), |charge| {
+                charge.room_for_copies(limit) > 0
+            })
+            .is_ok()
+    }
+}
+
+impl Allowances<'_> {
+    /// Whether no receiver has a limit.
+    pub fn is_unlimited(&self) -> bool {
+        self.limited.is_empty()
+    }
+
+    /// Finds room with the subscriber or in its dead-letter queue, or else skips the copies if that is allowed. An error
+    /// cancels all earlier copies.
+    pub fn admit(&mut self, copies: Copies<'_>) -> Result<(), FullSubscriber> {
+        if let Ok(target) = copies.target
+            && self.take(target, copies.bytes)
+        {
+            // The partition may still need the dead-letter queue. Within one tenant, that only moves the bytes.
+            let own = self.receiver(target).map(|receiver| receiver.tenant);
+            let is_full = |other: Receiver| {
+                Some(other.tenant) != own
+                    && !self
+                        .reservation
+                        .fits(other.tenant, copies.bytes, other.limit)
+            };
+            copies
+                .dead_letter
+                .take_if(|queue| self.receiver(queue).is_some_and(is_full));
+            return Ok(());
+        }
+        if copies
+            .dead_letter
+            .is_some_and(|queue| self.take(&queue, copies.bytes))
+        {
+            if copies.target.is_ok() {
+                *copies.target = Err(Failure::BacklogFull);
+            }
+            return Ok(());
+        }
+        let full = copies.target.as_ref().ok().or(copies.dead_letter.as_ref());
+        let Some(Receiver { tenant, .. }) = full.and_then(|target| self.receiver(target)) else {
+            // It fails anyway, and has no dead-letter queue.
+            return Ok(());
+        };
+        self.delivery
+            .node
+            .limit_rejections()
+            .count(tenant, Limit::StoredBytes);
+        if copies.overflow.may_skip {
+            (*copies.target, *copies.dead_letter) = (Err(Failure::BacklogFull), None);
+            return Ok(());
+        }
+        self.cancel();
+        Err(FullSubscriber {
+            id: copies.id,
+            tenant: Some(tenant),
+        })
+    }
+
+    /// Reserves bytes with the owner of a queue, if they fit.
+    pub(crate) fn take(&mut self, target: &Target, bytes: u64) -> bool {
+        self.receiver(target)
+            .is_none_or(|receiver| self.reservation.add(receiver.tenant, bytes, receiver.limit))
+    }
+
+    /// The same if that tenant has nothing to consume, whatever else it stores.
+    pub(crate) fn take_if_idle(&self, target: &Target, bytes: u64) -> bool {
+        let is_idle =
+            |charge: StorageCharge| charge.messages + charge.backlog == charge.definitions;
+        let stored = self.delivery.node.stored_bytes();
+        self.receiver(target)
+            .is_none_or(|receiver| stored.admit_if(receiver.tenant, bytes, is_idle).is_ok())
+    }
+
+    fn receiver(&self, target: &Target) -> Option<Receiver> {
+        self.limited.get(&target.destination.queue).copied()
+    }
+
+    /// Frees the room again, because nothing was stored.
+    pub fn cancel(&mut self) {
+        self.reservation.cancel();
+    }
+
+    /// The same after a failed command, unless that may have had an effect.
+    pub fn cancel_unless_stored(&mut self, error: &PublishError) {
+        if *error != PublishError::Call(CallError::Unavailable { no_effect: false }) {
+            self.cancel();
+        }
+    }
+}

@@ -1,0 +1,17 @@
+//! Runs the most expensive legal inputs of every action, many at once, and measures what they cost.
+//!
+//! Each service matches on its table of actions, so a new action does not compile until it has a worst case. The
+//! background work that a case starts is measured with it.
+
+#![expect(clippy::unwrap_used, reason = "a refused unwrap is how a test fails")]
+
+mod events;
+#[expect(dead_code, reason = "the other tests use the rest")]
+#[path = "../gateway/harness.rs"]
+mod harness;
+mod meter;
+mod requests;
+mod scheduler;
+mod sns;
+mod sqs;
+mod world;

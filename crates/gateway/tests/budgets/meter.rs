@@ -1,0 +1,108 @@
+//! Counts memory whenever a task yields, and the steps between two yields.
+//!
+//! A step is an allocation, 256 allocated bytes, or the test of a condition. Work that a server moves off the threads of
+//! its runtime has none.
+
+use std::alloc::System;
+use std::cell::{Cell, RefCell};
+use std::sync::{Arc, Mutex, PoisonError};
+
+use hikyaku_cluster::BodyMemory;
+use hikyaku_storage::SimDisk;
+use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
+
+#[global_allocator]
+static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
+
+/// The allocator counts every thread, so tests run one at a time.
+static MEASURING: Mutex<()> = Mutex::new(());
+
+const BYTES_PER_STEP: usize = 256;
+
+/// The highest values since [`take_peaks`].
+#[derive(Clone, Copy, Default)]
+pub struct Peaks {
+    pub held_bytes: usize,
+    pub reserved_bytes: usize,
+    pub steps: usize,
+}
+
+thread_local! {
+    static PEAKS: Cell<Peaks> = Cell::default();
+    static SERVER: RefCell<Option<(Arc<SimDisk>, BodyMemory)>> = RefCell::default();
+    /// The steps of the running task so far, and the total at which they were last counted.
+    static POLL: Cell<(usize, usize)> = Cell::default();
+    static DISK_BEFORE: Cell<usize> = Cell::default();
+    static OFF_THREAD_DEPTH: Cell<usize> = Cell::default();
+}
+
+/// Runs a test on a paused clock, with the meter attached to each poll of a task.
+pub fn run(test: impl Future<Output = ()>) {
+    let _alone = MEASURING.lock().unwrap_or_else(PoisonError::into_inner);
+    hikyaku_delivery::cpu_bound::observe(|begins| {
+        count_steps();
+        OFF_THREAD_DEPTH.set(if begins {
+            OFF_THREAD_DEPTH.get() + 1
+        } else {
+            OFF_THREAD_DEPTH.get() - 1
+        });
+    });
+    let mut builder = seeded::runtime::Builder::new_current_thread();
+    builder.enable_all().start_paused(true);
+    builder.on_before_task_poll(|_| {
+        DISK_BEFORE.set(disk_bytes());
+        POLL.set((0, total_steps()));
+    });
+    builder.on_after_task_poll(|_| after_poll());
+    builder.build().unwrap().block_on(test);
+    SERVER.take();
+}
+
+/// Names the disk, whose files are not the server's memory, and the budget for bodies.
+pub fn attach(disk: Arc<SimDisk>, bodies: BodyMemory) {
+    SERVER.set(Some((disk, bodies)));
+}
+
+/// The memory of the process, without the disk.
+pub fn held_bytes() -> usize {
+    let stats = ALLOCATOR.stats();
+    (stats.bytes_allocated - stats.bytes_deallocated).saturating_sub(disk_bytes())
+}
+
+pub fn take_peaks() -> Peaks {
+    PEAKS.take()
+}
+
+fn disk_bytes() -> usize {
+    SERVER.with_borrow(|server| server.as_ref().map_or(0, |(disk, _)| disk.heap_bytes()))
+}
+
+fn total_steps() -> usize {
+    let stats = ALLOCATOR.stats();
+    stats.allocations
+        + stats.bytes_allocated / BYTES_PER_STEP
+        + hikyaku_pattern::tests_on_this_thread() as usize
+}
+
+fn count_steps() {
+    let ((steps, counted), total) = (POLL.get(), total_steps());
+    let more = if OFF_THREAD_DEPTH.get() == 0 {
+        total - counted
+    } else {
+        0
+    };
+    POLL.set((steps + more, total));
+}
+
+fn after_poll() {
+    count_steps();
+    let reserved =
+        SERVER.with_borrow(|server| server.as_ref().map_or(0, |(_, bodies)| bodies.used_bytes()));
+    let disk_steps = disk_bytes().saturating_sub(DISK_BEFORE.get()) / BYTES_PER_STEP;
+    let peaks = PEAKS.get();
+    PEAKS.set(Peaks {
+        held_bytes: peaks.held_bytes.max(held_bytes()),
+        reserved_bytes: peaks.reserved_bytes.max(reserved),
+        steps: peaks.steps.max(POLL.get().0.saturating_sub(disk_steps)),
+    });
+}

@@ -1,0 +1,85 @@
+//! Requests as bytes, so that building them is not measured.
+
+use serde_json::{Value, json};
+
+pub type Request = Vec<u8>;
+
+pub const ACCOUNT: &str = "000000000000";
+
+pub fn arn(service: &str, name: &str) -> String {
+    format!("arn:aws:{service}:us-east-1:{ACCOUNT}:{name}")
+}
+
+pub fn sqs(action: &str, members: &Value) -> Request {
+    let headers =
+        format!("Content-Type: application/x-amz-json-1.0\r\nX-Amz-Target: AmazonSQS.{action}");
+    http("POST /", &headers, &members.to_string())
+}
+
+pub fn events(action: &str, members: &Value) -> Request {
+    let headers =
+        format!("Content-Type: application/x-amz-json-1.1\r\nX-Amz-Target: AWSEvents.{action}");
+    http("POST /", &headers, &members.to_string())
+}
+
+/// `route` is the method and the path. A null has no body.
+pub fn scheduler(route: &str, members: &Value) -> Request {
+    let body = if members.is_null() {
+        String::new()
+    } else {
+        members.to_string()
+    };
+    http(route, "Content-Type: application/json", &body)
+}
+
+/// The names of `members` are those of the form.
+pub fn sns(action: &str, members: &Value) -> Request {
+    let mut form = format!("Action={action}");
+    for (name, value) in members.as_object().unwrap() {
+        let text = value
+            .as_str()
+            .unwrap()
+            .replace('%', "%25")
+            .replace('&', "%26")
+            .replace('+', "%2B");
+        form.extend(["&", name, "=", &text]);
+    }
+    // The server has no keys, but treats an unsigned `Unsubscribe` as a link.
+    let headers = "Content-Type: application/x-www-form-urlencoded\r\n\
+                   Authorization: AWS4-HMAC-SHA256 Credential=k/20260101/us-east-1/sns/aws4_request, SignedHeaders=host, Signature=0";
+    http("POST /", headers, &form)
+}
+
+fn http(route: &str, headers: &str, body: &str) -> Request {
+    let length = body.len();
+    format!("{route} HTTP/1.1\r\nHost: h\r\nConnection: close\r\n{headers}\r\nContent-Length: {length}\r\n\r\n{body}").into()
+}
+
+/// The most tags, with the longest keys and values.
+pub fn tags() -> impl Iterator<Item = (String, String)> {
+    (0..50).map(|number| (format!("{number:0128}"), "v".repeat(256)))
+}
+
+pub fn tag_keys() -> Vec<String> {
+    tags().map(|(key, _)| key).collect()
+}
+
+pub fn tag_list() -> Vec<Value> {
+    tags()
+        .map(|(key, value)| json!({ "Key": key, "Value": value }))
+        .collect()
+}
+
+/// A policy of about so many bytes, with as many resources as fit.
+pub fn policy(action: &str, bytes: usize) -> String {
+    let statement = json!({ "Effect": "Allow", "Principal": "*", "Action": action, "Resource": vec!["*"; bytes / 4] });
+    json!({ "Statement": [statement] }).to_string()
+}
+
+/// The JSON objects of about so many bytes that take most memory when they are parsed.
+pub fn costly_objects(bytes: usize) -> [String; 2] {
+    [
+        json!({ ".".repeat(bytes): 0 }).to_string(),
+        format!("{{\"k\":[{}0]}}", "0,".repeat(bytes / 2)),
+    ]
+}

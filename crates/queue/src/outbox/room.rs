@@ -1,0 +1,108 @@
+//! Decides whether a subscriber has room for a copy, in its backlog or among its dead letters.
+
+use super::Outboxes;
+use super::commands::{Failure, Publish, Route, Target};
+use super::statistics::Backlog;
+use crate::{Feature, FormatLevel, QueueId, SubscriptionId};
+
+/// The most bytes that may wait for one subscription in one partition.
+const BACKLOG_BYTES_MAX: u64 = 1 << 30;
+
+/// The most messages that may wait for it while its tenant has no memory left.
+const SHORT_BACKLOG_MESSAGES: u32 = 1_000;
+
+/// When a backlog is full.
+#[derive(Clone, Copy)]
+pub(crate) struct BacklogLimit {
+    messages: u32,
+    /// Whether what waits for a former queue of the subscriber is ignored.
+    is_per_queue: bool,
+}
+
+/// Where a copy fits.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Room {
+    Backlog,
+    /// The backlog is full, but the copy is or becomes a dead letter, or fails anyway.
+    OutsideBacklog,
+    None,
+}
+
+impl BacklogLimit {
+    pub fn new(messages: u32, level: FormatLevel) -> Self {
+        Self {
+            messages,
+            is_per_queue: level.supports(Feature::FullSubscribers),
+        }
+    }
+}
+
+/// Whether the sender of a command has found no room for a copy, and skips it.
+pub fn is_skipped(target: &Result<Target, Failure>, dead_letter: Option<Target>) -> bool {
+    matches!((target, dead_letter), (Err(Failure::BacklogFull), None))
+}
+
+impl Outboxes {
+    /// The first subscription that rejects a publish.
+    pub(crate) fn first_full(
+        &self,
+        topic: QueueId,
+        publish: &Publish,
+        limit: BacklogLimit,
+    ) -> Option<SubscriptionId> {
+        let full = publish.subscribers.iter().find(|subscriber| {
+            let mut routes = subscriber.routes.iter();
+            routes.any(|route| self.rejects((topic, subscriber.id), route, limit))
+        });
+        full.map(|subscriber| subscriber.id)
+    }
+
+    pub(super) fn rejects(
+        &self,
+        source: (QueueId, SubscriptionId),
+        route: &Route,
+        limit: BacklogLimit,
+    ) -> bool {
+        !route.overflow.may_skip && self.room(source, route, limit) == Room::None
+    }
+
+    pub(super) fn room(
+        &self,
+        source: (QueueId, SubscriptionId),
+        route: &Route,
+        limit: BacklogLimit,
+    ) -> Room {
+        let messages_max = match route.overflow.is_memory_short {
+            true => limit.messages.min(SHORT_BACKLOG_MESSAGES),
+            false => limit.messages,
+        };
+        let Some(known) = self.subscription(source.0, source.1) else {
+            return Room::Backlog;
+        };
+        let reaches_limit = |backlog: Backlog| {
+            backlog.messages >= u64::from(messages_max) || backlog.bytes >= BACKLOG_BYTES_MAX
+        };
+        let is_full = |backlog: Backlog, target: Option<Target>| {
+            let own = |target: Target| self.flows.to_queue(source, target.destination.queue);
+            reaches_limit(backlog)
+                && target
+                    .filter(|_| limit.is_per_queue)
+                    .map(own)
+                    .is_none_or(reaches_limit)
+        };
+        let target = route.target.as_ref().ok().copied();
+        let is_backlog_full = is_full(known.backlog, target);
+        let has_no_room = match route.dead_letter {
+            None => target.is_some() && is_backlog_full,
+            Some(_) => {
+                (target.is_none() || is_backlog_full)
+                    && is_full(known.dead_letters, route.dead_letter)
+            }
+        };
+        match (has_no_room, is_backlog_full) {
+            (true, _) => Room::None,
+            (false, true) => Room::OutsideBacklog,
+            (false, false) => Room::Backlog,
+        }
+    }
+}
