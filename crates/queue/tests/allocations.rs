@@ -13,6 +13,7 @@ use std::sync::Mutex;
 
 use hikyaku_queue::{
     Operation, PutTimer, PutTimers, QueueKind, QueueOptions, SendMessage, Tick, TimerCondition,
+    encode_head,
 };
 use peak_alloc::PeakAlloc;
 
@@ -166,4 +167,39 @@ fn a_timer_takes_less_than_270_bytes_and_a_clone_shares_them() {
         assert!(ALLOCATOR.current_usage() < before + (64 << 10));
         assert_eq!(clone.timer_count(QUEUE), MESSAGES);
     }
+}
+
+/// Each group that is written to is copied first, which made such a change stall the partition.
+#[test]
+fn changing_a_limit_per_group_copies_no_group_that_it_leaves_alone() {
+    const GROUPS: u64 = 60_000;
+    let _alone = MEASURING.lock();
+    let mut queue = Queue::with_limits(
+        QueueKind::Standard,
+        &[(QueueOptions::MAX_IN_FLIGHT_PER_GROUP, "1")],
+    );
+    let messages = (0..GROUPS)
+        .map(|number| grouped(&number.to_string(), "m"))
+        .collect();
+    queue.apply_to(0, QUEUE, Operation::Send { messages });
+
+    for (option, value) in [
+        (QueueOptions::MAX_IN_FLIGHT_PER_GROUP, "2"),
+        (QueueOptions::RATE_PER_GROUP, "1/60"),
+    ] {
+        let mut descriptor = queue.partition.descriptor(QUEUE).unwrap().clone();
+        descriptor.version += 1;
+        descriptor.extensions.set(option, Some(value.into()));
+        let head = encode_head(0, &[queue.command(Operation::PutDescriptor(descriptor))]);
+        let (index, before) = (
+            queue.partition.applied().index + 1,
+            ALLOCATOR.current_usage(),
+        );
+
+        queue.partition.apply_entry(index, &head).unwrap();
+
+        let copied = ALLOCATOR.current_usage().saturating_sub(before);
+        assert!(copied < 64 << 10, "{copied} bytes for {value}");
+    }
+    assert!(queue.partition.limits(QUEUE).rate_per_group.is_some());
 }

@@ -7,6 +7,10 @@ use crate::shared::SharedMap;
 pub(crate) struct ChunkedMap<K, V>(SharedMap<K, V>);
 
 impl<K: Ord + Copy, V: Copy> ChunkedMap<K, V> {
+    pub fn from_sorted(entries: Vec<(K, V)>) -> Self {
+        Self(SharedMap::from_sorted(entries))
+    }
+
     pub fn len(&self) -> usize {
         self.0.len()
     }

@@ -120,6 +120,20 @@ impl<K: Ord + Clone, V: Clone> SharedMap<K, V> {
         self.root.update_all(&update);
     }
 
+    /// From entries whose keys ascend strictly. It compares none of them.
+    pub fn from_sorted(entries: Vec<(K, V)>) -> Self {
+        let len = entries.len();
+        let mut level = pack(entries, Node::<K, V>::LEAF_MAX, Node::Leaf);
+        while level.len() > 1 {
+            level = pack(level, BRANCH_MAX, Node::Branch);
+        }
+        let root = level.pop().map(|(_, mut node)| std::mem::take(&mut *node));
+        Self {
+            root: root.unwrap_or_default(),
+            len,
+        }
+    }
+
     /// Sets an entry and returns the value it had.
     pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         match self.root.insert(key, value) {
@@ -271,6 +285,21 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
     }
 }
 
+/// Divides items evenly among as few nodes as possible.
+fn pack<K: Clone, T, V>(
+    items: Vec<(K, T)>,
+    max: usize,
+    node: fn(Vec<(K, T)>) -> Node<K, V>,
+) -> Vec<Child<K, V>> {
+    let mut items = items.into_iter();
+    let nodes = (1..=items.len().div_ceil(max)).rev().map(|nodes_left| {
+        let count = items.len().div_ceil(nodes_left);
+        let chunk: Vec<_> = items.by_ref().take(count).collect();
+        (chunk[0].0.clone(), Shared::new(node(chunk)))
+    });
+    nodes.collect()
+}
+
 /// Inserts an item. If there are `max` already, returns the upper half.
 fn insert_or_split<T>(items: &mut Vec<T>, at: usize, item: T, max: usize) -> Option<Vec<T>> {
     if items.len() < max {
@@ -395,6 +424,9 @@ mod tests {
                     expected.entry(key).and_modify(|value| *value ^= 1);
                 }
                 clones.push((map.clone(), expected.clone()));
+                if count % 3 == 0 {
+                    map = SharedMap::from_sorted(expected.clone().into_iter().collect());
+                }
             }
             map.update_all(|value| *value ^= 2);
             expected.values_mut().for_each(|value| *value ^= 2);

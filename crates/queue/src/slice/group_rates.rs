@@ -38,21 +38,23 @@ impl GroupRates {
 
     /// The buckets for another rate, with the same tokens at `now`.
     pub fn converted(&self, rate: Rate, now: u64) -> Self {
-        let mut rates = Self::new(rate);
-        let mut by_full_at = Vec::new();
-        for (key, bucket) in self.buckets.iter() {
-            if let Some(bucket) = bucket.converted(self.rate, rate, now) {
-                rates.key_bytes += key.len();
-                rates.buckets.insert(Arc::clone(key), bucket);
-                by_full_at.push((bucket.full_at(rate), Arc::clone(key)));
-            }
+        let converted = self.buckets.iter().filter_map(|(key, bucket)| {
+            let bucket = bucket.converted(self.rate, rate, now)?;
+            Some((Arc::clone(key), bucket))
+        });
+        let buckets: Vec<_> = converted.collect();
+        let mut by_full_at: Vec<_> = buckets
+            .iter()
+            .map(|(key, bucket)| ((bucket.full_at(rate), Arc::clone(key)), ()))
+            .collect();
+        // The sort is stable, and the keys ascend already.
+        by_full_at.sort_by_key(|((full_at, _), ())| *full_at);
+        Self {
+            rate,
+            key_bytes: buckets.iter().map(|(key, _)| key.len()).sum(),
+            buckets: SharedMap::from_sorted(buckets),
+            by_full_at: SharedMap::from_sorted(by_full_at),
         }
-        // The keys ascend already, and a map is filled fastest in order.
-        by_full_at.sort_by_key(|(full_at, _)| *full_at);
-        for entry in by_full_at {
-            rates.by_full_at.insert(entry, ());
-        }
-        rates
     }
 
     pub fn rate(&self) -> Rate {
@@ -72,8 +74,12 @@ impl GroupRates {
         self.bucket(key).empty_until(self.rate, now)
     }
 
-    /// The groups that have messages, by `slot_of`, but no token at `now`.
-    pub fn throttled(&self, now: u64, slot_of: impl Fn(&str) -> Option<u32>) -> ThrottledGroups {
+    /// The groups that have messages but no token at `now`. `slot_of` gets ascending keys.
+    pub fn throttled(
+        &self,
+        now: u64,
+        mut slot_of: impl FnMut(&str) -> Option<u32>,
+    ) -> ThrottledGroups {
         let empty = self.buckets.iter().filter_map(|(key, bucket)| {
             let until = bucket.empty_until(self.rate, now)?;
             Some((slot_of(key)?, until))

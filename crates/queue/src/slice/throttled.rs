@@ -50,15 +50,16 @@ impl ThrottledGroups {
 impl FromIterator<(u32, u64)> for ThrottledGroups {
     /// From distinct slots, each with the log time of its next token.
     fn from_iter<I: IntoIterator<Item = (u32, u64)>>(groups: I) -> Self {
-        let (mut throttled, mut groups) = (Self::default(), Vec::from_iter(groups));
-        groups.sort_unstable();
-        for &(slot, until) in &groups {
-            throttled.by_slot.insert(slot, until);
+        let mut by_slot = Vec::from_iter(groups);
+        by_slot.sort_unstable();
+        let mut by_time: Vec<_> = by_slot
+            .iter()
+            .map(|&(slot, until)| ((until, slot), ()))
+            .collect();
+        by_time.sort_unstable();
+        Self {
+            by_slot: ChunkedMap::from_sorted(by_slot),
+            by_time: ChunkedMap::from_sorted(by_time),
         }
-        groups.sort_by_key(|(_, until)| *until);
-        for (slot, until) in groups {
-            throttled.by_time.insert((until, slot), ());
-        }
-        throttled
     }
 }

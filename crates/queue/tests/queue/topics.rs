@@ -1,5 +1,6 @@
 //! Publishes, and delivery from one partition to another.
 
+use hikyaku_queue::Overflow;
 use hikyaku_queue::{
     Command, Deliver, DeliveryCounts, Destination, Failure, Feature, Item, LiveRun, Operation,
     Partition, PartitionId, Publish, QueueId, QueueKind, QueueState, Redirect, Reply, Report,
@@ -546,4 +547,61 @@ fn discarded_items_leave_the_middle_of_an_outbox_once_and_only_at_their_level() 
     };
     assert!(command.encode().ends_with(&[23, 20, 3, 2, 5, 6]));
     assert_eq!(Command::decode(&command.encode()).unwrap(), command);
+}
+
+/// Publishes with this treatment of a full subscriber.
+fn publish_with(source: &mut Queue, overflow: Overflow, backlog_max: u32) -> Reply {
+    let mut publish = Publish {
+        backlog_max,
+        ..publish(vec![message("m")], None)
+    };
+    publish.subscribers[0].routes[0].overflow = overflow;
+    source.apply(0, Operation::Publish(publish))
+}
+
+#[test]
+fn a_skipped_copy_needs_its_level_and_is_counted_across_a_checkpoint() {
+    let skip = Overflow {
+        may_skip: true,
+        ..Overflow::default()
+    };
+    let mut source = hosting(TOPIC, QueueKind::Standard);
+    assert_eq!(publish_with(&mut source, skip, 2), Reply::Late);
+    source.set_level_and_day(0, Feature::FullSubscribers.level(), 0);
+
+    for _ in 0..5 {
+        assert!(matches!(publish_with(&mut source, skip, 2), Reply::Sent(_)));
+    }
+    source.reopen();
+
+    let status = status(&source);
+    assert_eq!(
+        (status.waiting, status.counts.skipped, status.counts.failed),
+        (2, 3, 0)
+    );
+}
+
+#[test]
+fn a_receiver_without_memory_is_full_with_a_short_backlog() {
+    let short = Overflow {
+        is_memory_short: true,
+        ..Overflow::default()
+    };
+    let mut source = hosting(TOPIC, QueueKind::Standard);
+    source.set_level_and_day(0, Feature::FullSubscribers.level(), 0);
+    for _ in 0..1_000 {
+        assert!(matches!(
+            publish_with(&mut source, short, u32::MAX),
+            Reply::Sent(_)
+        ));
+    }
+
+    assert_eq!(
+        publish_with(&mut source, short, u32::MAX),
+        Reply::BacklogFull(SUBSCRIPTION)
+    );
+    assert!(matches!(
+        publish_with(&mut source, Overflow::default(), u32::MAX),
+        Reply::Sent(_)
+    ));
 }

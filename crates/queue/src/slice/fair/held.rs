@@ -29,9 +29,15 @@ impl FairGroups {
     pub fn set_limits(&mut self, cap: Option<u32>, rates: Option<&GroupRates>, now: u64) {
         self.cap = cap;
         self.burst = rates.map(|rates| rates.rate().burst());
-        let throttled = rates
-            .filter(|_| !self.is_empty())
-            .map(|rates| rates.throttled(now, |key| self.find_slot(key)));
+        let throttled = rates.filter(|_| !self.is_empty()).map(|rates| {
+            let mut groups = self.by_key.iter().peekable();
+            rates.throttled(now, |key| {
+                while groups.next_if(|(other, _)| **other < *key).is_some() {}
+                groups
+                    .next_if(|(other, _)| **other == *key)
+                    .map(|(_, slot)| *slot)
+            })
+        });
         self.throttled = throttled.unwrap_or_default();
         for slot in 0..self.groups.len() as u32 {
             let Some(group) = &self.groups[slot as usize] else {
