@@ -76,6 +76,8 @@ impl AttributeTable {
         ("KmsKeyIdentifier", "/KmsKeyIdentifier", Kind::Text),
         ("DeadLetterConfig", "/DeadLetterConfig", Kind::Json),
         ("LogConfig", "/LogConfig", Kind::Json),
+        // The API has it as a tag.
+        ("Hikyaku.OnFullSubscriber", "/OnFullSubscriber", Kind::Text),
     ]);
 
     /// Of a rule.

@@ -178,7 +178,7 @@ fn rows(
             let waiting = Waiting::of(&counts, now_ms);
             queues.entry(queue).or_default().add(&waiting);
         }
-        for (queue, charge) in partition.charges() {
+        for (queue, charge) in partition.charges(node.catalogue()) {
             queues.entry(queue).or_default().stored_bytes += charge.total();
         }
     }

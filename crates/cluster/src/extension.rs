@@ -30,7 +30,7 @@ pub use crate::encryption::data_keys::DataKeys;
 pub use crate::jobs::{Job, JobLimits, Jobs, Step};
 pub use crate::limits::background::Background;
 use crate::node::Node;
-pub use crate::partition::{DELIVERED_MAX, SENT_AT_BYTES, Wakeups, stamp, unstamp};
+pub use crate::partition::{DELIVERED_MAX, SENT_AT_BYTES, Wakeups, copy_factor, stamp, unstamp};
 pub use crate::ports::SampleCollector;
 pub use crate::router::Request;
 pub use crate::router::queue_numbers::QueueSet;

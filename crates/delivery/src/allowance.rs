@@ -5,9 +5,11 @@
 
 use std::collections::BTreeMap;
 
-use hikyaku_cluster::extension::{Reservation, StoredBytes};
+use hikyaku_cluster::extension::{Reservation, StoredBytes, copy_factor};
 use hikyaku_cluster::{CallError, StorageCharge};
 use hikyaku_metadata::{Limit, QueueRecord, TenantId};
+use hikyaku_queue::Feature;
+use hikyaku_queue::Sent;
 use hikyaku_queue::{Failure, Overflow, QueueId, SubscriptionId, Target};
 
 use crate::routing::Routed;
@@ -25,6 +27,8 @@ pub struct Allowances<'a> {
 struct Receiver {
     tenant: TenantId,
     limit: u64,
+    /// How often a delivered copy counts.
+    factor: u64,
 }
 
 /// A subscriber that has no room, not even among its dead letters.
@@ -42,10 +46,10 @@ pub struct Copies<'r> {
     pub id: SubscriptionId,
     /// Becomes a failure if it has no room.
     pub target: &'r mut Result<Target, Failure>,
-    /// Is removed if it has no room.
+    /// Is removed if the copies are skipped.
     pub dead_letter: &'r mut Option<Target>,
-    /// Whether the copies may be skipped.
-    pub overflow: Overflow,
+    /// Says whether the copies may be skipped, and is told of a full dead-letter queue.
+    pub overflow: &'r mut Overflow,
     /// Their total size.
     pub bytes: u64,
 }
@@ -61,7 +65,11 @@ impl Delivery {
         own.into_iter().chain(self.stored_bytes_max).min()
     }
 
-    pub(crate) async fn refresh(&self, stored: &StoredBytes) {
+    /// `is_urgent`: whether a tenant may seem full only because the totals miss what it has consumed since.
+    pub(crate) async fn refresh(&self, stored: &StoredBytes, is_urgent: bool) {
+        if is_urgent {
+            stored.expire_early();
+        }
         let (router, catalogue) = (self.node.router(), self.node.catalogue());
         stored
             .refresh(|| router.stored_bytes_everywhere(catalogue))
@@ -73,19 +81,30 @@ impl Delivery {
         let mut limited = BTreeMap::new();
         let mut last: Option<(TenantId, Option<u64>)> = None;
         for queue in targets.iter().map(|target| target.destination.queue) {
-            let Some(tenant) = self.node.catalogue().get(queue).map(|record| record.tenant) else {
+            let Some(record) = self.node.catalogue().get(queue) else {
                 continue;
             };
+            let (tenant, factor) = (record.tenant, copy_factor(&record));
             last = last
                 .filter(|(known, _)| *known == tenant)
                 .or_else(|| Some((tenant, self.storage_limit(tenant))));
             if let Some((_, Some(limit))) = last {
-                limited.insert(queue, Receiver { tenant, limit });
+                limited.insert(
+                    queue,
+                    Receiver {
+                        tenant,
+                        limit,
+                        factor,
+                    },
+                );
             }
         }
         let stored = self.node.stored_bytes();
         if !limited.is_empty() {
-            Box::pin(self.refresh(stored)).await;
+            let tenants = limited
+                .values()
+                .map(|receiver| (receiver.tenant, receiver.limit));
+            Box::pin(self.refresh(stored, stored.is_busy(tenants))).await;
         }
         Allowances {
             delivery: self,
@@ -112,7 +131,7 @@ impl Delivery {
                 id: route.source,
                 target: &mut route.target,
                 dead_letter: &mut route.dead_letter,
-                overflow: route.overflow,
+                overflow: &mut route.overflow,
                 bytes: emission.body_sizes[usize::from(route.body)].into(),
             })?;
         }
@@ -125,7 +144,7 @@ impl Delivery {
             return true;
         };
         let stored = self.node.stored_bytes();
-        self.refresh(stored).await;
+        self.refresh(stored, false).await;
         // It cannot be rejected, so its own size does not count.
         stored
             .admit_if(queue.tenant, size_bytes.into(), |charge| {
@@ -155,9 +174,15 @@ impl Allowances<'_> {
                         .reservation
                         .fits(other.tenant, copies.bytes, other.limit)
             };
-            copies
+            copies.overflow.is_dead_letter_queue_full = copies
                 .dead_letter
-                .take_if(|queue| self.receiver(queue).is_some_and(is_full));
+                .is_some_and(|queue| self.receiver(&queue).is_some_and(is_full))
+                && self
+                    .delivery
+                    .node
+                    .catalogue()
+                    .formats()
+                    .supports(Feature::FullSubscribers);
             return Ok(());
         }
         if copies
@@ -190,9 +215,20 @@ impl Allowances<'_> {
     }
 
     /// Reserves bytes with the owner of a queue, if they fit.
-    pub(crate) fn take(&mut self, target: &Target, bytes: u64) -> bool {
+    fn take(&mut self, target: &Target, bytes: u64) -> bool {
+        self.receiver(target).is_none_or(|receiver| {
+            self.reservation
+                .add(receiver.tenant, bytes * receiver.factor, receiver.limit)
+        })
+    }
+
+    /// The same for a replay, which can wait, and so leaves half of the allowance to live copies.
+    pub(crate) fn take_for_replay(&mut self, target: &Target, bytes: u64) -> bool {
         self.receiver(target)
-            .is_none_or(|receiver| self.reservation.add(receiver.tenant, bytes, receiver.limit))
+            .is_none_or(|Receiver { tenant, limit, .. }| {
+                self.reservation.fits(tenant, bytes + limit / 2, limit)
+                    && self.reservation.add(tenant, bytes, limit)
+            })
     }
 
     /// The same if that tenant has nothing to consume, whatever else it stores.
@@ -206,6 +242,13 @@ impl Allowances<'_> {
 
     fn receiver(&self, target: &Target) -> Option<Receiver> {
         self.limited.get(&target.destination.queue).copied()
+    }
+
+    /// Frees the room of the messages that turned out to be duplicates, by their part of all these sizes.
+    pub fn release_duplicates(&mut self, sent: &[Sent], sizes: &[usize]) {
+        let new = sent.iter().zip(sizes).filter(|(sent, _)| !sent.duplicate);
+        self.reservation
+            .keep_part(new.map(|(_, size)| size).sum(), sizes.iter().sum());
     }
 
     /// Frees the room again, because nothing was stored.

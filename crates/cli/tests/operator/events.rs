@@ -134,7 +134,7 @@ fn test_and_show_explain_why_an_event_did_not_arrive() {
     );
     line(&server, &format!("bus send {event}"));
     let counts =
-        "paid,ENABLED,1,billing,billing,1,0,0,0,\npaid,ENABLED,1,news,topic:absent,0,1,1,0,";
+        "paid,ENABLED,1,billing,billing,1,0,0,0,,0\npaid,ENABLED,1,news,topic:absent,0,1,1,0,";
     let shown = eventually(&server, "bus show shop -o csv", counts);
     assert!(
         shown.contains("off,DISABLED,0,") && shown.contains("the target does not exist"),

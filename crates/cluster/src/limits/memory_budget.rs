@@ -6,6 +6,8 @@
 //! - above 3/4 of the budget, for large tenants over their weighted share of 7/8 of it;
 //! - above 15/16, for all large tenants;
 //! - above the budget, for all tenants, if the small ones have used their reserve of 1/16.
+//!
+//! Large tenants are exempt while they fit into that reserve too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -124,7 +126,7 @@ impl MemoryBudget {
     pub fn update_throttled(&self, weight_of: impl Fn(TenantId) -> u32) {
         let mut tenants = self.lock();
         tenants.throttled = match self.is_contended() {
-            true => self.over_their_share(&tenants, weight_of),
+            true => &self.over_their_share(&tenants, weight_of) - &self.within_reserve(&tenants),
             false => BTreeSet::new(),
         };
         drop(tenants);
@@ -142,6 +144,21 @@ impl MemoryBudget {
                 "memory use is below limits.memory_bytes again; accepting sends"
             ),
             None => {}
+        }
+    }
+
+    /// The large tenants that fit into the reserve together with all small ones.
+    fn within_reserve(&self, tenants: &Tenants) -> BTreeSet<TenantId> {
+        let reserve = self.budget_bytes / 16;
+        let (modest, others): (BTreeSet<_>, BTreeSet<_>) = tenants
+            .large
+            .iter()
+            .partition(|tenant| tenants.bytes[tenant] <= reserve);
+        let of_others: usize = others.iter().map(|tenant| tenants.bytes[tenant]).sum();
+        if tenants.charged - of_others <= reserve {
+            modest
+        } else {
+            BTreeSet::new()
         }
     }
 
@@ -335,6 +352,7 @@ mod tests {
         let with_small = |count| throttled(&[vec![(2_000, 1)], vec![(10, 1); count]].concat());
         assert_eq!(with_small(10), [0]);
         assert_eq!(with_small(11).len(), 12);
+        assert_eq!(throttled(&[(2_000, 1), (90, 1), (10, 1)]), [0]);
     }
 
     #[test]

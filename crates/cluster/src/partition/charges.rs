@@ -5,9 +5,11 @@
 use std::collections::BTreeMap;
 use std::ops::AddAssign;
 
+use hikyaku_metadata::{QueueRecord, QueueRole};
 use hikyaku_queue::QueueId;
 
 use super::handle::PartitionHandle;
+use crate::metadata::catalogue::Catalogue;
 
 /// The stored bytes of a queue, a topic, a buffer or a whole tenant, by where they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -49,7 +51,7 @@ impl AddAssign for StorageCharge {
 
 impl PartitionHandle {
     /// The charge of each queue record that stores something here.
-    pub fn charges(&self) -> BTreeMap<QueueId, StorageCharge> {
+    pub fn charges(&self, catalogue: &Catalogue) -> BTreeMap<QueueId, StorageCharge> {
         let (mut charges, flows): (BTreeMap<_, _>, Vec<_>) = self.group().with_machine(|machine| {
             let partition = &machine.0;
             let stored = partition
@@ -75,8 +77,19 @@ impl PartitionHandle {
             (charges.collect(), partition.waiting_bytes().collect())
         });
         for (flow, bytes) in flows.into_iter().filter(|(_, bytes)| *bytes > 0) {
-            charges.entry(flow.destination.queue).or_default().backlog += bytes;
+            // The copy of a replay enters no history.
+            let is_replay = catalogue
+                .get(flow.source)
+                .is_some_and(|source| source.role() == QueueRole::Queue);
+            let queue = catalogue.get(flow.destination.queue).filter(|_| !is_replay);
+            let factor = queue.map_or(1, |queue| copy_factor(&queue));
+            charges.entry(flow.destination.queue).or_default().backlog += bytes * factor;
         }
         charges
     }
+}
+
+/// How often a copy for this queue counts: once as a message, and once more in a history.
+pub fn copy_factor(queue: &QueueRecord) -> u64 {
+    1 + u64::from(queue.options().history_seconds.is_some())
 }

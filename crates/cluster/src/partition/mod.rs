@@ -39,7 +39,7 @@ pub use batch::DELIVERED_MAX;
 pub use batch::{SENT_AT_BYTES, stamp, unstamp, without_digest};
 pub use busy_queues::{BUSY_WAITING, BusyQueue};
 pub use call::{Answered, SubmitError, is_probe};
-pub use charges::StorageCharge;
+pub use charges::{StorageCharge, copy_factor};
 pub use expirations::Expirations;
 pub use handle::up_to;
 pub use handle::{Delivered, NoRoom, PartitionHandle};

@@ -1,6 +1,6 @@
 //! How many bytes each tenant has stored, and whether it may store more.
 //!
-//! The leader of a partition knows its sum. All leaders are asked at most once a second, by a send of a
+//! The leader of a partition knows its sum. All leaders are asked about once a second, by a send of a
 //! tenant with a limit. Between two answers this node adds what it admits itself. So a tenant may exceed its
 //! limit by what all other nodes admit within that second and the time of an answer, and deleted messages
 //! make room as late.
@@ -27,6 +27,10 @@ use crate::partition::StorageCharge;
 
 /// How long sums are used.
 const GOOD_FOR: Duration = Duration::from_secs(1);
+
+/// Sums are used for at least this long, and for so many times as long as they took, while a tenant is near its limit.
+const GOOD_FOR_MIN: Duration = Duration::from_millis(50);
+const PAUSE_FACTOR: u32 = 20;
 
 /// The age from which sums are not used even while the leaders are being asked.
 const OUTDATED_AFTER: Duration = Duration::from_secs(2);
@@ -72,6 +76,9 @@ enum Refresh {
 #[derive(Default)]
 struct Sums {
     asked_at: Option<Instant>,
+    /// From when the sums may be replaced early, once they have arrived.
+    expirable_at: Option<Instant>,
+    is_expired: bool,
     /// Set while outdated sums are being replaced.
     wait_until: Option<Instant>,
     /// The last answer of each leader, and the partitions that it led then.
@@ -118,26 +125,25 @@ impl Reservation<'_> {
 
     /// Frees the room, because the copies were rejected.
     pub fn cancel(&mut self) {
-        self.end(false);
+        self.keep_part(0, 1);
     }
 
-    fn end(&mut self, is_stored: bool) {
+    /// Counts a part of the bytes as admitted, and frees the rest.
+    pub fn keep_part(&mut self, part: usize, whole: usize) {
         for (tenant, bytes) in std::mem::take(&mut self.bytes) {
             let mut sums = self.stored.lock();
             match sums.reserved.remove(&tenant) {
                 Some(all) if all > bytes => _ = sums.reserved.insert(tenant, all - bytes),
                 Some(_) | None => {}
             }
-            if is_stored {
-                *sums.admitted.entry(tenant).or_default() += bytes;
-            }
+            *sums.admitted.entry(tenant).or_default() += bytes * part as u64 / whole.max(1) as u64;
         }
     }
 }
 
 impl Drop for Reservation<'_> {
     fn drop(&mut self) {
-        self.end(true);
+        self.keep_part(1, 1);
     }
 }
 
@@ -163,11 +169,11 @@ impl StoredBytes {
     fn next_step(&self, now: Instant) -> Refresh {
         let mut sums = self.lock();
         let age = sums.asked_at.map_or(Duration::MAX, |at| now - at);
-        if age < GOOD_FOR {
+        if age < GOOD_FOR && !sums.is_expired {
             let deadline = sums.wait_until.filter(|deadline| now < *deadline);
             return deadline.map_or(Refresh::Skip, Refresh::WaitUntil);
         }
-        sums.asked_at = Some(now);
+        (sums.asked_at, sums.expirable_at, sums.is_expired) = (Some(now), None, false);
         sums.wait_until = (age >= OUTDATED_AFTER).then(|| now + ANSWER_LIMIT);
         Refresh::Ask
     }
@@ -190,8 +196,27 @@ impl StoredBytes {
         }
         sums.reported = all;
         sums.admitted.clear();
+        sums.expirable_at = sums
+            .asked_at
+            .map(|at| at + GOOD_FOR_MIN.max(at.elapsed() * PAUSE_FACTOR));
         sums.wait_until = None;
         self.updated.notify_waiters();
+    }
+
+    /// Whether this node has admitted a quarter of the limit of one of these tenants since the last sums.
+    pub fn is_busy(&self, limits: impl IntoIterator<Item = (TenantId, u64)>) -> bool {
+        let sums = self.lock();
+        limits.into_iter().any(|(tenant, limit)| {
+            sums.admitted
+                .get(&tenant)
+                .is_some_and(|bytes| *bytes > limit / 4)
+        })
+    }
+
+    /// Lets the next refresh ask the leaders, unless that would take much of their time.
+    pub fn expire_early(&self) {
+        let mut sums = self.lock();
+        sums.is_expired |= sums.expirable_at.is_some_and(|at| at <= Instant::now());
     }
 
     /// An empty reservation.
@@ -235,7 +260,7 @@ impl Router {
         let mut charges = Charges::new();
         let handles = self.routes().iter().filter_map(|route| route.replica());
         for handle in handles.filter(|handle| handle.leadership().serving) {
-            for (queue, charge) in handle.charges() {
+            for (queue, charge) in handle.charges(catalogue) {
                 // The queue was deleted, and its messages are removed soon.
                 if let Some(record) = catalogue.get(queue)
                     && record.tenant != TenantId::SYSTEM

@@ -22,7 +22,9 @@ impl<'a> Quota<'a> {
     pub async fn of(queue: &QueueRecord, delivery: &'a Delivery) -> Option<Self> {
         let limit = delivery.storage_limit(queue.tenant)?;
         let stored = &delivery.relays.stored_bytes;
-        delivery.refresh(stored).await;
+        delivery
+            .refresh(stored, stored.is_busy([(queue.tenant, limit)]))
+            .await;
         Some(Self {
             stored,
             owner: queue.tenant,

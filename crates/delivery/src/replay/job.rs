@@ -170,7 +170,8 @@ async fn admit<'a>(delivery: &'a Delivery, step: &mut ReplayStep) -> Option<Allo
     let receivers: Vec<_> = step.items.iter().filter_map(receiver).collect();
     let mut allowances = delivery.allowances(&receivers).await;
     let is_full = |item: &ReplayItem| {
-        receiver(item).is_some_and(|target| !allowances.take(&target, item.size_bytes.into()))
+        receiver(item)
+            .is_some_and(|target| !allowances.take_for_replay(&target, item.size_bytes.into()))
     };
     if let Some(count) = step.items.iter().position(is_full) {
         // A history that has taken the whole allowance is replayed a message at a time.

@@ -40,7 +40,7 @@ impl FanOut {
                     bytes: bytes.sum(),
                     target: &mut route.target,
                     dead_letter: &mut route.dead_letter,
-                    overflow: route.overflow,
+                    overflow: &mut route.overflow,
                 })?;
             }
         }

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use hikyaku_aws::arn::AccountId;
 use hikyaku_cluster::Node;
 use hikyaku_metadata::AttributeError;
+use hikyaku_metadata::QueueRole;
 use hikyaku_metadata::{Attributes, Feature, QueueRecord, SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::{DeduplicationScope, ExtensionTag, QueueOptions};
 use hikyaku_sns::archive::{self, ARCHIVE_POLICY};
@@ -78,6 +79,7 @@ pub fn skips_full_subscribers(node: &Node, source: &QueueRecord) -> bool {
         .text(ON_FULL_SUBSCRIBER_TAG)
         .or_else(tag)
         == Some(SKIP)
+        && source.role() != QueueRole::ScheduleGroup
         && node
             .catalogue()
             .formats()

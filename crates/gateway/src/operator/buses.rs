@@ -16,6 +16,7 @@ use hikyaku_events::request::Request;
 use hikyaku_events::rule::Rule;
 use hikyaku_events::stored_target::StoredTarget;
 use hikyaku_metadata::{QueueRecord, RuleRecord, SourceKind, TARGETS_PER_RULE};
+use hikyaku_sns::topic_attributes::ON_FULL_SUBSCRIBER;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 use serde_json::{Value, json};
 
@@ -23,15 +24,24 @@ use super::aws_actions::{Operator, items, of_events, text, unreadable};
 
 const _: () = assert!(RULE_TARGETS_MAX as u64 == TARGETS_PER_RULE);
 
+/// Where [`AttributeTable::BUS`] has the tag [`ON_FULL_SUBSCRIBER`].
+const ON_FULL_MEMBER: &str = "OnFullSubscriber";
+
 /// The response of `DescribeEventBus`, and the bus's record. The default bus has none before its first write.
 pub(super) async fn find(
     call: &Operator<'_>,
     name: &str,
 ) -> Result<(Value, Option<Arc<QueueRecord>>), SqsError> {
-    let bus = call
+    let mut bus = call
         .events(Action::DescribeEventBus, &json!({ "Name": name }))
         .await?;
     let record = record_of(call, &bus);
+    if let Some(value) = record
+        .as_ref()
+        .and_then(|record| record.tags.get(ON_FULL_SUBSCRIBER))
+    {
+        bus[ON_FULL_MEMBER] = value.as_str().into();
+    }
     Ok((bus, record))
 }
 
@@ -116,6 +126,7 @@ pub(super) async fn list(request: ListBuses, call: &Operator<'_>) -> Result<Buse
 pub(super) async fn create(request: CreateBus, call: &Operator<'_>) -> Result<(), SqsError> {
     let mut input = call.members(AttributeTable::BUS, &request.attributes)?;
     input["Name"] = request.name.as_str().into();
+    input["Tags"] = option_tags(&input);
     let Err(error) = call.events(Action::CreateEventBus, &input).await else {
         return Ok(());
     };
@@ -131,7 +142,24 @@ pub(super) async fn update(request: UpdateBus, call: &Operator<'_>) -> Result<()
     attributes.extend(request.attributes);
     let mut input = call.members(AttributeTable::BUS, &attributes)?;
     input["Name"] = request.name.into();
+    if input[ON_FULL_MEMBER] != bus[ON_FULL_MEMBER] {
+        let action = if input[ON_FULL_MEMBER].is_null() {
+            Action::UntagResource
+        } else {
+            Action::TagResource
+        };
+        let change = json!({ "ResourceARN": bus["Arn"], "Tags": option_tags(&input), "TagKeys": [ON_FULL_SUBSCRIBER] });
+        call.events(action, &change).await?;
+    }
     call.events(Action::UpdateEventBus, &input).await.map(drop)
+}
+
+/// The tags for those attributes of a bus that are tags in the API.
+fn option_tags(members: &Value) -> Value {
+    let tag = members
+        .get(ON_FULL_MEMBER)
+        .map(|value| json!({ "Key": ON_FULL_SUBSCRIBER, "Value": value }));
+    tag.into_iter().collect()
 }
 
 pub(super) async fn delete(request: DeleteBus, call: &Operator<'_>) -> Result<(), SqsError> {

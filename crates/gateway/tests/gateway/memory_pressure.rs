@@ -143,7 +143,16 @@ async fn spent_receive_attempts_do_not_fill_the_budget() {
     )
     .await;
 
-    for number in 0..80 {
+    // These attempts stay in flight.
+    send_batch(&fixture, "q.fifo", 0).await.unwrap();
+    for attempt in 100..110 {
+        let members = json!({ "QueueUrl": "q.fifo", "VisibilityTimeout": 600, "ReceiveRequestAttemptId": attempt.to_string() });
+        call(&fixture, BOB, "ReceiveMessage", members)
+            .await
+            .unwrap();
+    }
+
+    for number in 1..80 {
         send_batch(&fixture, "q.fifo", number)
             .await
             .expect("there is room");

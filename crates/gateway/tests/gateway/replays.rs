@@ -385,11 +385,11 @@ async fn a_replay_waits_for_room_and_the_history_is_trimmed_afterwards() {
     let queues = Queues::start("jobs", json!({ "Hikyaku.HistorySeconds": "20" })).await;
     queues.send_numbers(10).await;
     queues.drain("jobs").await;
-    let ballast = json!({ "QueueUrl": "copies", "MessageBody": "x".repeat(10) });
+    let ballast = json!({ "QueueUrl": "copies", "MessageBody": "x".repeat(25) });
     queues.0.operate(ALICE, "SendMessage", ballast).await;
     queues
         .0
-        .set_limit(ALICE, Limit::StoredBytes, Some(15))
+        .set_limit(ALICE, Limit::StoredBytes, Some(30))
         .await;
     sleep(REPORTED).await;
     queues.start_to_copies(json!({})).await;

@@ -480,3 +480,22 @@ async fn a_tagged_bus_skips_a_target_whose_backlog_is_full() {
         status.counts.skipped as f64
     );
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn operators_have_the_tag_of_a_bus_as_an_attribute() {
+    let fixture = Fixture::start().await;
+    let with = |value| json!({ "Name": "b", "Attributes": { "Hikyaku.OnFullSubscriber": value } });
+    let shown = async || {
+        fixture
+            .operate(ALICE, "DescribeBus", json!({ "Name": "b" }))
+            .await["Attributes"]
+            .take()
+    };
+
+    fixture.operate(ALICE, "CreateBus", with("Skip")).await;
+    assert_eq!(shown().await, with("Skip")["Attributes"]);
+    fixture.operate(ALICE, "UpdateBus", with("")).await;
+    assert_eq!(shown().await, json!({}));
+    fixture.operate(ALICE, "UpdateBus", with("Reject")).await;
+    assert_eq!(shown().await, with("Reject")["Attributes"]);
+}

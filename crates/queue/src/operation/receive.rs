@@ -68,7 +68,7 @@ pub(super) fn apply(
         && !deliveries.is_empty()
     {
         if context.level.supports(Feature::BoundedAttempts) {
-            forget_finished(fifo, now);
+            forget_finished(fifo, context.applied.index, now);
         }
         fifo.attempts
             .remember(id, now, context.request, &deliveries);
@@ -76,8 +76,8 @@ pub(super) fn apply(
     Reply::Received(deliveries)
 }
 
-fn forget_finished(fifo: &mut Fifo, now: u64) {
-    let expendable = fifo.attempts.expendable();
+fn forget_finished(fifo: &mut Fifo, index: u64, now: u64) {
+    let expendable = fifo.attempts.expendable(index, now);
     let finished: Vec<_> = expendable
         .filter(|id| still_in_flight(fifo, id, now).is_none())
         .cloned()

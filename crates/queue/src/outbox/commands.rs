@@ -54,6 +54,8 @@ pub struct Overflow {
     pub may_skip: bool,
     /// Whether the receiving tenant has no memory left, so that a short backlog counts as full.
     pub is_memory_short: bool,
+    /// Whether the owner of the dead-letter queue has no room for new copies. It still takes a deleted queue's backlog.
+    pub is_dead_letter_queue_full: bool,
 }
 
 /// A queue that gets published messages.
@@ -178,15 +180,20 @@ fields! { Subscriber { id, filtered, routes } }
 impl Coded for Overflow {
     fn write(&self, writer: &mut Writer) {
         if *self != Self::default() {
-            writer.byte(1 + u8::from(self.may_skip) + 2 * u8::from(self.is_memory_short));
+            writer.byte(
+                1 + u8::from(self.may_skip)
+                    + 2 * u8::from(self.is_memory_short)
+                    + 4 * u8::from(self.is_dead_letter_queue_full),
+            );
         }
     }
 
     fn read(reader: &mut Reader<'_>, _: &'static str) -> Result<Self, DecodeError> {
-        let bits = (1..=3).find(|bits| reader.skips(1 + bits)).unwrap_or(0);
+        let bits = (1..=7).find(|bits| reader.skips(1 + bits)).unwrap_or(0);
         Ok(Self {
             may_skip: bits & 1 != 0,
             is_memory_short: bits & 2 != 0,
+            is_dead_letter_queue_full: bits & 4 != 0,
         })
     }
 }

@@ -96,7 +96,8 @@ impl Outboxes {
             None => target.is_some() && is_backlog_full,
             Some(_) => {
                 (target.is_none() || is_backlog_full)
-                    && is_full(known.dead_letters, route.dead_letter)
+                    && (route.overflow.is_dead_letter_queue_full
+                        || is_full(known.dead_letters, route.dead_letter))
             }
         };
         match (has_no_room, is_backlog_full) {

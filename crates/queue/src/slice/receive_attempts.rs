@@ -21,8 +21,8 @@ const LIFE_MS: u64 = 5 * 60 * 1_000;
 /// Finished attempts are forgotten while all attempts have more messages than this.
 const DELIVERIES_KEPT: usize = 1_000;
 
-/// How many of the oldest attempts a new one checks for that. Some may belong to slow consumers.
-const OLDEST_CHECKED: usize = 8;
+/// How many attempts a new one checks for that, among the oldest and again elsewhere: the oldest may have slow consumers.
+const CHECKED: usize = 4;
 
 #[derive(Debug, Clone)]
 struct Attempt {
@@ -93,14 +93,25 @@ impl Attempts {
         }
     }
 
-    /// The attempts that are to be forgotten early if they are finished.
-    pub fn expendable(&self) -> impl Iterator<Item = &Arc<str>> {
-        let count = if self.deliveries > DELIVERIES_KEPT {
-            OLDEST_CHECKED
-        } else {
-            0
-        };
-        self.by_time.iter().take(count).map(|((_, id), ())| id)
+    /// Some attempts that are to be forgotten early if they are finished. The entry's index varies the choice.
+    pub fn expendable(&self, index: u64, now: u64) -> impl Iterator<Item = &Arc<str>> {
+        let oldest = self
+            .by_time
+            .first()
+            .filter(|_| self.deliveries > DELIVERIES_KEPT);
+        let starts = oldest.into_iter().flat_map(move |((oldest_at, _), ())| {
+            let scattered = index.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32;
+            [
+                *oldest_at,
+                oldest_at + scattered % (now.saturating_sub(*oldest_at) + 1),
+            ]
+        });
+        starts.flat_map(|at| {
+            self.by_time
+                .range_from(&(at, "".into()))
+                .take(CHECKED)
+                .map(|((_, id), ())| id)
+        })
     }
 
     /// Their messages, beyond those that a busy queue always has.

@@ -151,7 +151,7 @@ impl Reporting {
 /// One interval of storage for each tenant's queue with messages in a partition.
 fn stored_rows(records: &Records, partition: &PartitionHandle) -> Rows {
     let mut rows = Rows::new();
-    for (queue, charge) in partition.charges() {
+    for (queue, charge) in partition.charges(records.node.catalogue()) {
         let record = records.node.catalogue().get(queue);
         if let Some(record) = record.filter(|it| it.tenant != TenantId::SYSTEM) {
             let (tenant, queue) = (record.tenant, record.name.clone());

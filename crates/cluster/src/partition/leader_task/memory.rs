@@ -22,7 +22,7 @@ const RECEIVE_RECORD_BYTES: usize = 64;
 /// How many more of these a throttled tenant's queue may have in any case.
 const RECEIVE_HEADROOM_MIN: usize = 100;
 
-/// How often a partition admits a receive beyond that. A consumer cannot delete what it cannot receive again.
+/// How often a partition admits a tenant's receive beyond that. A consumer cannot delete what it cannot receive again.
 const TRICKLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Lets throttled tenants consume, but not collect messages that they do not delete.
@@ -30,7 +30,7 @@ const TRICKLE_INTERVAL: Duration = Duration::from_secs(1);
 pub(super) struct ReceiveThrottle {
     /// The records of each queue at its first receive under pressure.
     baselines: BTreeMap<QueueId, usize>,
-    trickled_at: Option<Instant>,
+    trickled_at: BTreeMap<TenantId, Instant>,
 }
 
 impl LeaderTask {
@@ -44,7 +44,7 @@ impl LeaderTask {
             self.recount_memory();
         }
         if !self.has_memory_pressure() {
-            self.receive_throttle.baselines.clear();
+            self.receive_throttle = ReceiveThrottle::default();
         }
     }
 
@@ -112,15 +112,17 @@ impl LeaderTask {
         let records = self
             .group
             .with_machine(|machine| machine.0.receive_records(queue));
+        let owner = self.owner_of(queue);
         let throttle = &mut self.receive_throttle;
         if records < *throttle.baselines.entry(queue).or_insert(records) + headroom {
             return false;
         }
         let has_trickled = throttle
             .trickled_at
+            .get(&owner)
             .is_some_and(|at| at.elapsed() < TRICKLE_INTERVAL);
         if !has_trickled {
-            throttle.trickled_at = Some(Instant::now());
+            throttle.trickled_at.insert(owner, Instant::now());
         }
         has_trickled
     }

@@ -183,8 +183,8 @@ async fn publish_to(
             encode(&plan, &fan_out, &topic_arn, messages, call).await
         };
         let (mut heads, bodies) = encoded.await.inspect_err(|_| allowances.cancel())?;
-        for (head, size) in heads.iter_mut().zip(sizes) {
-            head.size_bytes = u32::try_from(size).expect("an envelope is at most a few MiB");
+        for (head, size) in heads.iter_mut().zip(&sizes) {
+            head.size_bytes = u32::try_from(*size).expect("an envelope is at most a few MiB");
         }
         let command = Publish {
             messages: heads,
@@ -204,6 +204,7 @@ async fn publish_to(
             .inspect_err(|error| allowances.cancel_unless_stored(error))
         {
             Ok(sent) => {
+                allowances.release_duplicates(&sent, &sizes);
                 messages
                     .iter()
                     .for_each(|it| call.tally.sent(it.size_bytes));

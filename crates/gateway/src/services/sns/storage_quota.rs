@@ -1,6 +1,6 @@
 //! Checks a publish against the storage limits of the tenants that will store it, and names a subscriber that is full.
 
-use hikyaku_delivery::records::{protocol_of, shown_endpoint};
+use hikyaku_delivery::records::protocol_of;
 use hikyaku_delivery::{Allowances, FanOut, FullSubscriber, cpu_bound};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_sns::arn::TopicArn;
@@ -8,6 +8,7 @@ use hikyaku_sns::endpoint::Protocol;
 use hikyaku_sns::error::{ErrorCode, SnsError};
 use hikyaku_sns::message::Message;
 use hikyaku_sns::publication::{Occasion, Publication};
+use hikyaku_sns::redaction::redacted_subscription;
 use hikyaku_sns::topic_attributes::ON_FULL_SUBSCRIBER;
 use hikyaku_sqs::message::stored::MessageId;
 use hikyaku_sqs::message::trace::counted_trace_bytes;
@@ -88,20 +89,22 @@ pub(super) fn rejection(
     arn: &TopicArn,
     call: &Call<'_>,
 ) -> SnsError {
-    let subscription = arn.subscription(full.id.0);
-    let subscriber = match call.node.catalogue().subscription(full.id) {
-        Some(record) if topic.tenant == call.tenant.id => {
-            format!(
-                "the subscription {subscription} ({})",
-                shown_endpoint(record.endpoint.as_str())
-            )
-        }
-        // Its ARN would let another account unsubscribe it.
-        Some(record) if protocol_of(&record) != Protocol::Sqs => "an HTTP subscription".to_owned(),
-        Some(_) | None => format!("the subscription {subscription}"),
-    };
+    // The caller may only have the right to publish. A URL can hold a secret, and the ARN can be enough to unsubscribe.
+    let record = call.node.catalogue().subscription(full.id);
+    let mut subscriber = arn.subscription(full.id.0).to_string();
+    if !record
+        .as_ref()
+        .is_some_and(|record| record.is_authenticated)
+    {
+        subscriber = redacted_subscription(&subscriber);
+    }
+    if let Some(record) = record
+        .filter(|record| topic.tenant == call.tenant.id && protocol_of(record) == Protocol::Sqs)
+    {
+        subscriber = format!("{subscriber} ({})", record.endpoint.as_str());
+    }
     let remedies = format!(
-        "The backlog of {subscriber} is full. Consume its messages, give it a dead-letter queue with room, unsubscribe it, \
+        "The backlog of the subscription {subscriber} is full. Consume its messages, shorten its history, give it a dead-letter queue with room, unsubscribe it, \
          or set {ON_FULL_SUBSCRIBER}=Skip on the topic."
     );
     match quotas::own_storage_exceeded(call, full, topic.tenant).map(SnsError::from) {

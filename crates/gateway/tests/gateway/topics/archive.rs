@@ -265,7 +265,7 @@ async fn the_held_replay_of_another_tenant_does_not_keep_the_archive_for_ever() 
         let archived: u64 = node
             .partitions()
             .iter()
-            .filter_map(|partition| Some(partition.charges().get(&queue)?.history))
+            .filter_map(|partition| Some(partition.charges(node.catalogue()).get(&queue)?.history))
             .sum();
         (topic["Subscriptions"][0].take().to_string(), archived)
     };

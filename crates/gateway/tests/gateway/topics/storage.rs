@@ -396,3 +396,101 @@ async fn trace_headers_count_in_an_archive() {
     assert_eq!(statuses, [200, 200, 403]);
     assert_eq!(tenants.0.charge(ALICE).await.history, 8_002);
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_dead_letter_queue_that_was_full_still_takes_the_backlog_of_a_deleted_queue() {
+    let tenants = Tenants::start().await;
+    let (topic, subscription) = tenants.connect(ALICE, "t", BOB).await;
+    let dead = tenants.0.queue(ALICE, "dead", &topic).await;
+    tenants
+        .0
+        .set(
+            BOB,
+            &subscription,
+            "RedrivePolicy",
+            json!({ "deadLetterTargetArn": dead }),
+        )
+        .await;
+    tenants.store(BOB, LIMIT).await;
+    tenants
+        .0
+        .set_limit(ALICE, Limit::StoredBytes, Some(1))
+        .await;
+    let published = tenants.publish(ALICE, &topic, 3).await;
+
+    tenants.0.set_limit(ALICE, Limit::StoredBytes, None).await;
+    tenants
+        .0
+        .operate(BOB, "DeleteQueue", json!({ "QueueUrl": "inbox" }))
+        .await;
+    sleep(SETTLED).await;
+
+    assert_eq!(tenants.0.drain(ALICE, "dead").await, published);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn duplicates_take_none_of_the_allowance() {
+    let tenants = Tenants::start().await;
+    let created = tenants
+        .0
+        .sns(
+            ALICE,
+            "CreateTopic",
+            json!({ "Name": "t.fifo", "Attributes": { "FifoTopic": "true" } }),
+        )
+        .await;
+    let topic = created["TopicArn"].as_str().unwrap();
+    tenants
+        .0
+        .subscribe(ALICE, topic, &arn_of(ALICE, "inbox"))
+        .await;
+
+    for _ in 0..30 {
+        let members = json!({ "TopicArn": topic, "Message": body(0), "MessageGroupId": "g", "MessageDeduplicationId": "d" });
+        tenants.0.sns(ALICE, "Publish", members).await;
+    }
+
+    assert_eq!(tenants.consume(ALICE).await.len(), 1);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_consumer_that_keeps_up_is_not_full_at_five_limits_per_second() {
+    let tenants = Tenants::start().await;
+    let (topic, _) = tenants.connect(ALICE, "t", BOB).await;
+
+    for number in 0..150 {
+        tenants
+            .0
+            .publish(ALICE, &topic, &body(number))
+            .await
+            .unwrap();
+        assert_eq!(tenants.0.drain(BOB, "inbox").await, [body(number)]);
+        sleep(Duration::from_millis(20)).await;
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_history_stays_within_the_allowance() {
+    let tenants = Tenants::start().await;
+    let history =
+        json!({ "QueueUrl": "inbox", "Attributes": { "Hikyaku.HistorySeconds": "3600" } });
+    tenants.0.operate(BOB, "SetQueueAttributes", history).await;
+    let (topic, _) = tenants.connect(ALICE, "t", BOB).await;
+    tenants.store(BOB, LIMIT).await;
+
+    for number in 0..10 {
+        assert_eq!(
+            tenants
+                .0
+                .publish(ALICE, &topic, &body(number))
+                .await
+                .is_ok(),
+            number < 5
+        );
+        sleep(SETTLED).await;
+    }
+    tenants.0.drain(BOB, "ballast").await;
+    sleep(SETTLED).await;
+
+    assert_eq!(tenants.0.charge(BOB).await.total(), LIMIT);
+}

@@ -31,3 +31,26 @@ async fn a_dead_letter_stays_in_the_buffer_while_another_tenant_has_no_room_for_
     });
     reported.await.unwrap();
 }
+
+#[tokio::test(crate = "seeded")]
+async fn the_rejection_of_a_publish_reveals_neither_the_url_nor_the_whole_arn() {
+    let mut config = GatewayConfig::default();
+    config.topics.allowed_networks = vec!["127.0.0.0/8".parse().unwrap()];
+    let tenants = topics::fixture::Fixture::start_with(config).await;
+    let topic = tenants.topic(ALICE, "events").await;
+    let fixture = Fixture(tenants.0);
+    let (_receiver, arn) = fixture.confirmed(json!({})).await;
+    let tenants = topics::fixture::Fixture(fixture.0);
+    tenants.set_limit(ALICE, Limit::StoredBytes, Some(1)).await;
+
+    let (_, message) = tenants
+        .publish(ALICE, &topic, "too large")
+        .await
+        .unwrap_err();
+
+    let id = arn.rsplit(':').next().unwrap();
+    assert!(
+        message.contains(&id[..8]) && !message.contains(id) && !message.contains("127.0.0"),
+        "{message}"
+    );
+}
