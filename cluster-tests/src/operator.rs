@@ -73,6 +73,28 @@ pub async fn run(server: &Server, line: &str) -> anyhow::Result<Value> {
     try_run(server, line).await?.well().context(line.to_owned())
 }
 
+/// Sets the default tenant's storage limit to what its messages take. Copies for it then wait, up to as many bytes again.
+///
+/// # Errors
+/// When a command fails.
+pub async fn limit_storage_to_messages(server: &Server) -> anyhow::Result<()> {
+    let holders = run(server, "tenant storage default").await?;
+    let queues = holders
+        .as_array()
+        .into_iter()
+        .flatten()
+        .filter(|holder| holder["kind"] == "queue");
+    let bytes: u64 = queues
+        .filter_map(|queue| queue["message_bytes"].as_u64())
+        .sum();
+    run(
+        server,
+        &format!("tenant limits default --stored-bytes {bytes}"),
+    )
+    .await
+    .map(drop)
+}
+
 /// The admin ports of these servers.
 pub fn admins(servers: &[Server]) -> Vec<SocketAddr> {
     servers.iter().map(Server::admin).collect()

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::{Incoming, Wanted};
+use hikyaku_cluster_tests::operator::limit_storage_to_messages;
 use hikyaku_cluster_tests::process::Server;
 use hikyaku_cluster_tests::requests::{allow_everybody, queue_arn, queue_url, subscription};
 use hikyaku_test_support::wait::{Wait, retry_unless};
@@ -251,7 +252,10 @@ async fn a_rotation_erases_a_deleted_tenant_and_keeps_the_others() -> anyhow::Re
             .with_attributes(&[("RawMessageDelivery", "true")]);
         node.server.connect().await?.query(subscribe).await?;
     }
-    node.run("tenant limits default --stored-bytes 1").await?;
+    node.run("queue create ballast").await?;
+    node.run(&format!("send ballast {}", "x".repeat(1_000)))
+        .await?;
+    limit_storage_to_messages(&node.server).await?;
     for tenant in ["leaving", "staying"] {
         node.run(&format!(
             "publish news.fifo from-{tenant} --group g --deduplication-id 1 --tenant {tenant}"

@@ -1,6 +1,7 @@
 //! Fills a cluster with some of everything that a backup holds.
 
 use anyhow::ensure;
+use hikyaku_cluster_tests::operator::limit_storage_to_messages;
 use hikyaku_cluster_tests::requests::{allow_everybody, queue_arn, subscription};
 use serde_json::json;
 
@@ -84,7 +85,7 @@ pub async fn fill_outbox(node: &Node) -> anyhow::Result<()> {
             ("RawMessageDelivery", "true"),
         ]);
     node.server.connect().await?.query(subscribe).await?;
-    node.run("tenant limits default --stored-bytes 1").await?;
+    limit_storage_to_messages(&node.server).await?;
     for body in UNDELIVERED {
         let publish = format!("publish news {body} -a kind=paid --tenant acme");
         node.run(&publish).await?;

@@ -68,10 +68,10 @@ async fn build_backlog(node: &Node) -> anyhow::Result<()> {
         &format!("queue create inbox.fifo Policy={send}"),
         &format!("queue create dead.fifo Policy={send}"),
         "queue create filler",
-        "send filler text",
+        &format!("send filler {}", "x".repeat(1_000)),
         "tenant create acme --id 111111111111",
         &format!("topic create news.fifo Policy={subscribe} --tenant acme"),
-        "tenant limits default --stored-bytes 1",
+        "tenant limits default --stored-bytes 1000",
     ])
     .await?;
     let redrive = json!({ "deadLetterTargetArn": queue_arn("dead.fifo") }).to_string();

@@ -107,8 +107,8 @@ async fn the_backlog_of_a_deleted_queue_and_later_messages_keep_their_group_orde
     for line in [
         "tenant create acme",
         "queue create ballast",
-        "send ballast full",
-        "tenant limits default --stored-bytes 1",
+        &format!("send ballast {}", "x".repeat(10_000)),
+        "tenant limits default --stored-bytes 10000",
     ] {
         run(server, line).await?;
     }

@@ -3,6 +3,7 @@
 
 use anyhow::{Context, ensure};
 use hikyaku_chaos::client::Wanted;
+use hikyaku_cluster_tests::operator::limit_storage_to_messages;
 use hikyaku_cluster_tests::operator::run;
 use hikyaku_cluster_tests::process::Server;
 use hikyaku_cluster_tests::requests::{allow_everybody, queue_arn, subscription};
@@ -25,7 +26,9 @@ pub async fn fill(server: &Server) -> anyhow::Result<()> {
     let subscribe = subscription(topic, &queue_arn(QUEUE))
         .with_attributes(&[("FilterPolicy", r#"{"kind":["paid"]}"#)]);
     connection.query(subscribe).await?;
-    run(server, "tenant limits default --stored-bytes 1").await?;
+    run(server, "queue create ballast").await?;
+    run(server, &format!("send ballast {}", "x".repeat(20_000))).await?;
+    limit_storage_to_messages(server).await?;
     for message in MESSAGES {
         run(
             server,

@@ -86,7 +86,7 @@ pub async fn a_restored_cluster_accepts_only_its_own(fixture: &Fixture) -> anyho
     }
 
     // A restore also changes the role's id. These two sessions differ in nothing but their cluster.
-    let key: [u8; 64] = std::array::from_fn(|index| index as u8 + 1);
+    let key: [u8; 64] = std::array::from_fn(|index| 0x01 + 0x22 * (index % 8) as u8);
     let keys = SealingKeys::new(SealingKey::new(key.into()), None);
     let open = |session: &Credentials| Session::open(&session.token, &session.key_id, &keys);
     for (origin, outcome) in [(&of_source, REJECTED), (&of_target, OK)] {

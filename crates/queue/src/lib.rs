@@ -57,13 +57,13 @@ pub use messages::live_run::LiveRun;
 pub use options::{
     Backoff, Debounce, MessageOptions, OnExpiry, Priority, QueueOptions, SHORT_DELAY_MAX_MS,
 };
+pub use outbox::backlog_limit::is_skipped;
 pub use outbox::commands::{
     Deliver, Destination, Failure, Overflow, Publish, Purpose, Redirect, Report, Route, Subscriber,
     Target,
 };
 pub use outbox::emit::{Emission, Emit, EmitError, EmitRoute};
 pub use outbox::flows::Flow;
-pub use outbox::room::is_skipped;
 pub use outbox::statistics::{DeliveryCounts, StatisticsPage, SubscriptionStatus};
 pub use outbox::{Item, Outboxes};
 pub use partition::Partition;

@@ -4,7 +4,7 @@ use std::cell::Cell;
 use std::ops::Range;
 use std::time::Duration;
 
-use futures_util::future::{join, join_all, join3};
+use futures_util::future::{join_all, join3};
 use hikyaku_backup::{Backup, CreateOptions, Pace, Repository, create};
 use rand::RngExt;
 use serde_json::json;
@@ -14,7 +14,7 @@ use super::admin::Admin;
 use super::ledger::Ledger;
 use super::timers;
 use super::workload::Flow;
-use crate::options::client::Client;
+use crate::options::client::{Client, Message};
 use crate::runner::FIRED;
 
 /// With their pauses, they span the faults.
@@ -29,6 +29,10 @@ const ROTATION_PAUSE: Duration = Duration::from_secs(1);
 /// The backups during which the tenant is at its storage limit.
 const LIMITED: Range<usize> = 2..4;
 
+/// Messages that nobody consumes, and that fill this limit.
+pub const BALLAST_MESSAGES: usize = 40;
+const BALLAST_BYTES: usize = 100;
+
 /// What remains of a cluster.
 pub struct Source {
     pub repository: Repository,
@@ -40,7 +44,12 @@ pub struct Source {
 
 pub async fn run(client: Client, mut admin: Admin) -> Source {
     let queues = join_all(Flow::ALL.map(|flow| flow.create(client.clone())));
-    join(queues, timers::send(client.clone())).await;
+    join3(
+        queues,
+        timers::send(client.clone()),
+        send_ballast(client.clone()),
+    )
+    .await;
     let (repository, is_over) = (Repository::in_memory(), Cell::new(false));
     let taken = Cell::new(0);
     let changes = change_tenant(admin.fork(), &taken);
@@ -71,9 +80,25 @@ pub async fn run(client: Client, mut admin: Admin) -> Source {
     }
 }
 
+async fn send_ballast(mut client: Client) {
+    let url = client
+        .create_queue("ballast", json!({ "Hikyaku.DeduplicationSeconds": "600" }))
+        .await;
+    for number in 0..BALLAST_MESSAGES {
+        let message = Message {
+            body: format!("{number:0BALLAST_BYTES$}"),
+            ..Message::default()
+        };
+        client.send_deduplicated(&url, &[message]).await;
+    }
+}
+
 /// Rotates the default tenant's data key, and sets and lifts its storage limit. Publishes wait in an outbox while it is set.
 async fn change_tenant(mut admin: Admin, taken: &Cell<usize>) {
-    for (until, stored_bytes) in [(LIMITED.start, Some(1)), (LIMITED.end, None)] {
+    for (until, stored_bytes) in [
+        (LIMITED.start, Some(BALLAST_MESSAGES * BALLAST_BYTES)),
+        (LIMITED.end, None),
+    ] {
         while taken.get() < until {
             admin
                 .call(

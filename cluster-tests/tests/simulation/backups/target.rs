@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
+use super::source::BALLAST_MESSAGES;
 use futures_util::future::join_all;
 use hikyaku_backup::{Backup, Pace, Repository, RestoreOptions, Selection, restore};
 use hikyaku_cluster_tests::requests::queue_url;
@@ -84,7 +85,7 @@ impl Restore<'_> {
         let delivered = delivered.concat();
         let reported = self.backup.manifest.contents.messages;
         assert_eq!(
-            (delivered.len() + timers::MESSAGES.len()) as u64,
+            (delivered.len() + timers::MESSAGES.len() + BALLAST_MESSAGES) as u64,
             reported,
             "messages in the backup of {period:?}"
         );

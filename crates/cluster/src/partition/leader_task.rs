@@ -119,7 +119,7 @@ pub struct LeaderTask {
     housekeeping_at: Instant,
     /// When memory is reported ahead of the next housekeeping.
     memory_report_at: Option<Instant>,
-    receive_throttle: memory::ReceiveThrottle,
+    receive_throttle: super::receive_throttle::ReceiveThrottle,
     /// When a group with a disk short of space gets its next entry.
     space_entry_at: Instant,
     /// Queues for which [`Self::advance_if_behind`] has a command under way. Housekeeping forgets those that failed.

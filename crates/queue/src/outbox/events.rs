@@ -1,7 +1,7 @@
 //! Appends the copies of an event to outboxes. Its bus or schedule group takes the place of a topic.
 
+use super::backlog_limit::BacklogLimit;
 use super::emit::EmitRoute;
-use super::room::BacklogLimit;
 
 use super::commands::{Purpose, Route};
 use super::emit::{Emission, EmitError};

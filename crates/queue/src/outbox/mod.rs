@@ -7,18 +7,19 @@
 //! Invariants: numbers rise within an outbox; no outbox is empty; the backlog of a subscription counts its items.
 
 mod abandon;
+pub(crate) mod backlog_limit;
 mod checkpoint;
 pub(crate) mod commands;
 mod discard;
 pub(crate) mod emit;
 mod events;
 pub(crate) mod flows;
-pub(crate) mod room;
+mod room;
 pub(crate) mod statistics;
 
 use std::collections::BTreeMap;
 
-use self::room::{BacklogLimit, Room, is_skipped};
+use self::backlog_limit::{BacklogLimit, Room, is_skipped};
 use crate::ids::{Name, PackedName, PartitionId, QueueId, SubscriptionId};
 use crate::messages::live_run::{LiveRun, collect_sorted};
 use crate::replay::ReplayItem;

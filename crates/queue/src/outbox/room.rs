@@ -1,46 +1,16 @@
 //! Decides whether a subscriber has room for a copy, in its backlog or among its dead letters.
 
 use super::Outboxes;
-use super::commands::{Failure, Publish, Route, Target};
+use super::backlog_limit::{BacklogLimit, Room};
+use super::commands::{Publish, Route, Target};
 use super::statistics::Backlog;
-use crate::{Feature, FormatLevel, QueueId, SubscriptionId};
+use crate::{QueueId, SubscriptionId};
 
 /// The most bytes that may wait for one subscription in one partition.
 const BACKLOG_BYTES_MAX: u64 = 1 << 30;
 
 /// The most messages that may wait for it while its tenant has no memory left.
 const SHORT_BACKLOG_MESSAGES: u32 = 1_000;
-
-/// When a backlog is full.
-#[derive(Clone, Copy)]
-pub(crate) struct BacklogLimit {
-    messages: u32,
-    /// Whether what waits for a former queue of the subscriber is ignored.
-    is_per_queue: bool,
-}
-
-/// Where a copy fits.
-#[derive(Clone, Copy, PartialEq, Eq)]
-pub(super) enum Room {
-    Backlog,
-    /// The backlog is full, but the copy is or becomes a dead letter, or fails anyway.
-    OutsideBacklog,
-    None,
-}
-
-impl BacklogLimit {
-    pub fn new(messages: u32, level: FormatLevel) -> Self {
-        Self {
-            messages,
-            is_per_queue: level.supports(Feature::FullSubscribers),
-        }
-    }
-}
-
-/// Whether the sender of a command has found no room for a copy, and skips it.
-pub fn is_skipped(target: &Result<Target, Failure>, dead_letter: Option<Target>) -> bool {
-    matches!((target, dead_letter), (Err(Failure::BacklogFull), None))
-}
 
 impl Outboxes {
     /// The first subscription that rejects a publish.

@@ -3,7 +3,7 @@
 //! One step fills the outboxes and advances the timer. Any other attempt at that tick, such as a former leader's, then fails its
 //! guard.
 
-use crate::outbox::room::BacklogLimit;
+use crate::outbox::backlog_limit::BacklogLimit;
 
 use super::Partition;
 use crate::command::Command;

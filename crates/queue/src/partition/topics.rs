@@ -3,7 +3,7 @@
 //! The slice of a topic never has messages. It holds the topic's descriptor and, if it is FIFO, its deduplication ids and
 //! its archive.
 
-use crate::outbox::room::BacklogLimit;
+use crate::outbox::backlog_limit::BacklogLimit;
 
 use super::{Partition, effects, without_effect};
 use crate::command::{Command, Operation};

@@ -14,6 +14,7 @@ mod fair;
 mod fifo;
 mod forced;
 mod formats;
+mod full_subscribers;
 mod keyed_timers;
 mod large_batches;
 mod limit_script;

@@ -1,6 +1,5 @@
 //! Publishes, and delivery from one partition to another.
 
-use hikyaku_queue::Overflow;
 use hikyaku_queue::{
     Command, Deliver, DeliveryCounts, Destination, Failure, Feature, Item, LiveRun, Operation,
     Partition, PartitionId, Publish, QueueId, QueueKind, QueueState, Redirect, Reply, Report,
@@ -13,13 +12,13 @@ use proptest::prelude::*;
 use crate::encodings::hex;
 use crate::support::{FIFO, HOUR, QUEUE, Queue, descriptor, grouped, message};
 
-const TOPIC: QueueId = QueueId(20);
+pub const TOPIC: QueueId = QueueId(20);
 const DEAD_LETTERS: QueueId = QueueId(21);
-const SUBSCRIPTION: SubscriptionId = SubscriptionId([5; 16]);
+pub const SUBSCRIPTION: SubscriptionId = SubscriptionId([5; 16]);
 const SOURCE: PartitionId = PartitionId(3);
 
 /// A partition at the level of topics, with one queue or topic.
-fn hosting(id: QueueId, kind: QueueKind) -> Queue {
+pub fn hosting(id: QueueId, kind: QueueKind) -> Queue {
     let mut host = Queue::new(descriptor(id, kind));
     let raise = encode_head_with_level(0, 0, Feature::Topics.level(), &[]);
     host.partition.apply_entry(2, &raise).unwrap();
@@ -41,7 +40,7 @@ fn to(queue: QueueId) -> Destination {
 }
 
 /// A publish for one subscription of [`QUEUE`], whose backlog holds two messages.
-fn publish(messages: Vec<SendMessage>, dead_letter: Option<QueueId>) -> Publish {
+pub fn publish(messages: Vec<SendMessage>, dead_letter: Option<QueueId>) -> Publish {
     let route = Route {
         overflow: Default::default(),
         messages: u32::MAX,
@@ -94,7 +93,7 @@ fn trim(source: &mut Queue, queue: QueueId, through: u64) {
     assert_eq!(source.apply(0, Operation::Trim { taken }), Reply::Recorded);
 }
 
-fn status(source: &Queue) -> SubscriptionStatus {
+pub fn status(source: &Queue) -> SubscriptionStatus {
     source
         .partition
         .outboxes()
@@ -547,61 +546,4 @@ fn discarded_items_leave_the_middle_of_an_outbox_once_and_only_at_their_level() 
     };
     assert!(command.encode().ends_with(&[23, 20, 3, 2, 5, 6]));
     assert_eq!(Command::decode(&command.encode()).unwrap(), command);
-}
-
-/// Publishes with this treatment of a full subscriber.
-fn publish_with(source: &mut Queue, overflow: Overflow, backlog_max: u32) -> Reply {
-    let mut publish = Publish {
-        backlog_max,
-        ..publish(vec![message("m")], None)
-    };
-    publish.subscribers[0].routes[0].overflow = overflow;
-    source.apply(0, Operation::Publish(publish))
-}
-
-#[test]
-fn a_skipped_copy_needs_its_level_and_is_counted_across_a_checkpoint() {
-    let skip = Overflow {
-        may_skip: true,
-        ..Overflow::default()
-    };
-    let mut source = hosting(TOPIC, QueueKind::Standard);
-    assert_eq!(publish_with(&mut source, skip, 2), Reply::Late);
-    source.set_level_and_day(0, Feature::FullSubscribers.level(), 0);
-
-    for _ in 0..5 {
-        assert!(matches!(publish_with(&mut source, skip, 2), Reply::Sent(_)));
-    }
-    source.reopen();
-
-    let status = status(&source);
-    assert_eq!(
-        (status.waiting, status.counts.skipped, status.counts.failed),
-        (2, 3, 0)
-    );
-}
-
-#[test]
-fn a_receiver_without_memory_is_full_with_a_short_backlog() {
-    let short = Overflow {
-        is_memory_short: true,
-        ..Overflow::default()
-    };
-    let mut source = hosting(TOPIC, QueueKind::Standard);
-    source.set_level_and_day(0, Feature::FullSubscribers.level(), 0);
-    for _ in 0..1_000 {
-        assert!(matches!(
-            publish_with(&mut source, short, u32::MAX),
-            Reply::Sent(_)
-        ));
-    }
-
-    assert_eq!(
-        publish_with(&mut source, short, u32::MAX),
-        Reply::BacklogFull(SUBSCRIPTION)
-    );
-    assert!(matches!(
-        publish_with(&mut source, Overflow::default(), u32::MAX),
-        Reply::Sent(_)
-    ));
 }

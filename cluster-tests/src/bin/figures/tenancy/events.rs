@@ -7,8 +7,7 @@ use hikyaku_cluster_tests::process::connect;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::cluster::{Cluster, Tenant};
-use super::isolation::WARM_UP;
+use super::cluster::{Cluster, SETUP_LIMIT, Tenant};
 use super::load::Load;
 
 const SCHEDULES: usize = 20_000;
@@ -49,7 +48,6 @@ pub async fn forward_to_many_conditions(tenant: &Tenant) -> anyhow::Result<Load>
     let mut load = Load::default();
     load.add_events(tenant, &json!({ "Entries": [entry, entry] }), CONNECTIONS)
         .await?;
-    sleep(WARM_UP).await;
     Ok(load)
 }
 
@@ -67,4 +65,19 @@ pub async fn await_burst_of_ticks(cluster: &Cluster, tenant: &Tenant) -> anyhow:
     let past_ms = UNIX_EPOCH.elapsed()?.as_millis() % 60_000;
     sleep(Duration::from_millis(60_000 - past_ms as u64)).await;
     Ok(Load::default())
+}
+
+/// Describes the burst. Fails unless every schedule has fired.
+pub async fn fired_ticks(tenant: &Tenant) -> anyhow::Result<String> {
+    let input = json!({ "QueueUrl": "flood", "AttributeNames": ["All"] });
+    let output = tenant
+        .client(SETUP_LIMIT)?
+        .call("GetQueueAttributes", &input)
+        .await?;
+    let fired: usize = output["Attributes"]["ApproximateNumberOfMessages"]
+        .as_str()
+        .unwrap_or_default()
+        .parse()?;
+    anyhow::ensure!(fired >= SCHEDULES, "only {fired} ticks have fired");
+    Ok(format!("{fired} ticks"))
 }

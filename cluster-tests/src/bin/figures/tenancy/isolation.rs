@@ -84,7 +84,11 @@ impl Flood {
                     json!({ "QueueUrl": url, "MaxNumberOfMessages": 10, "VisibilityTimeout": 600 });
                 (Request::repeated("ReceiveMessage", &input), 16)
             }
-            Self::Events => return events::forward_to_many_conditions(tenant).await,
+            Self::Events => {
+                let load = events::forward_to_many_conditions(tenant).await;
+                sleep(WARM_UP).await;
+                return load;
+            }
             Self::Ticks => return events::await_burst_of_ticks(cluster, tenant).await,
         };
         let mut load = Load::default();
@@ -126,7 +130,11 @@ pub async fn measure(flood: Flood, phase: Duration) -> anyhow::Result<Vec<Row>> 
     let during = quiet.measure(phase).await?;
     let rates = load.sample().since(before);
     load.stop().await;
-    let mut rows = vec![row(flood.name(), rates.to_string(), &baseline, &during)];
+    let load = match flood {
+        Flood::Ticks => events::fired_ticks(&flooder).await?,
+        _ => rates.to_string(),
+    };
+    let mut rows = vec![row(flood.name(), load, &baseline, &during)];
     if flood == Flood::Large {
         let after = quiet.measure(phase.min(AFTER_FLOOD)).await?;
         rows.push(row("after `large`", String::new(), &baseline, &after));

@@ -1,6 +1,5 @@
 //! Reports the partition's state to the node's memory budget, and decides whose sends and receives are throttled for it.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
@@ -9,6 +8,7 @@ use tokio::time::Instant;
 
 use super::LeaderTask;
 use crate::limits::memory_budget::TenantBytes;
+use crate::partition::receive_throttle::ReceiveThrottle;
 
 /// How often a follower reports while its state changes fast, so that it does not overshoot the reserve.
 const FAST_REPORT_INTERVAL: Duration = Duration::from_millis(100);
@@ -21,17 +21,6 @@ const RECEIVE_RECORD_BYTES: usize = 64;
 
 /// How many more of these a throttled tenant's queue may have in any case.
 const RECEIVE_HEADROOM_MIN: usize = 100;
-
-/// How often a partition admits a tenant's receive beyond that. A consumer cannot delete what it cannot receive again.
-const TRICKLE_INTERVAL: Duration = Duration::from_secs(1);
-
-/// Lets throttled tenants consume, but not collect messages that they do not delete.
-#[derive(Default)]
-pub(super) struct ReceiveThrottle {
-    /// The records of each queue at its first receive under pressure.
-    baselines: BTreeMap<QueueId, usize>,
-    trickled_at: BTreeMap<TenantId, Instant>,
-}
 
 impl LeaderTask {
     /// The periodic report of every replica.
@@ -113,18 +102,9 @@ impl LeaderTask {
             .group
             .with_machine(|machine| machine.0.receive_records(queue));
         let owner = self.owner_of(queue);
-        let throttle = &mut self.receive_throttle;
-        if records < *throttle.baselines.entry(queue).or_insert(records) + headroom {
-            return false;
-        }
-        let has_trickled = throttle
-            .trickled_at
-            .get(&owner)
-            .is_some_and(|at| at.elapsed() < TRICKLE_INTERVAL);
-        if !has_trickled {
-            throttle.trickled_at.insert(owner, Instant::now());
-        }
-        has_trickled
+        !self
+            .receive_throttle
+            .admits((owner, queue), records, headroom)
     }
 
     /// Marks the copies for throttled tenants. Their backlogs count for them, and would otherwise take the memory of all.
