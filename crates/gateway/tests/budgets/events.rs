@@ -141,8 +141,11 @@ async fn measure(world: &mut World, action: Action) {
             |_| json!({ "ResourceARN": bus_arn, "Tags": tag_list(), "TagKeys": tag_keys() }),
         ),
         Action::PutEvents => {
+            // With so many targets, an event waits for its turn while it is parsed.
+            let target = |_| json!({ "Arn": arn("sqs", "q"), "Input": "0" });
+            add_rules(world, "wide", 20, r#"{"source":["s"]}"#, target).await;
             let [dots, _] = costly_objects(1_000_000);
-            Box::new(move |_| put(bus, &dots))
+            Box::new(move |_| put("wide", &dots))
         }
         Action::PutRule => Box::new(
             |call| json!({ "EventBusName": bus, "Name": format!("new{call}"), "EventPattern": pattern(200), "Tags": tag_list() }),
