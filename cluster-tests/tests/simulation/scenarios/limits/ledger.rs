@@ -37,5 +37,8 @@ pub fn label(number: usize) -> String {
 }
 
 pub fn number_in(text: &str) -> Option<usize> {
-    text.split_once(MARKER)?.1.split_once('.')?.0.parse().ok()
+    // The headers of a webhook's request contain the marker too.
+    text.split(MARKER)
+        .skip(1)
+        .find_map(|rest| rest.split_once('.')?.0.parse().ok())
 }
