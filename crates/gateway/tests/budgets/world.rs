@@ -1,5 +1,10 @@
 //! A server with small budgets, and the limits that every case has to keep on it.
 
+#![expect(
+    clippy::print_stdout,
+    reason = "a failed test shows the figures of all actions"
+)]
+
 use std::sync::Arc;
 use std::time::Duration;
 

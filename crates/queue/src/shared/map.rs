@@ -289,7 +289,7 @@ impl<K: Ord + Clone, V: Clone> Node<K, V> {
 fn pack<K: Clone, T, V>(
     items: Vec<(K, T)>,
     max: usize,
-    node: fn(Vec<(K, T)>) -> Node<K, V>,
+    node: impl Fn(Vec<(K, T)>) -> Node<K, V>,
 ) -> Vec<Child<K, V>> {
     let mut items = items.into_iter();
     let nodes = (1..=items.len().div_ceil(max)).rev().map(|nodes_left| {
