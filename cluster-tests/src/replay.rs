@@ -9,8 +9,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_chaos::history::{Action, History};
 use hikyaku_queue::{
-    Command, Delivery, MessageId, Name, Operation, Partition, PartitionId, Reply, decode_head,
-    is_dated_head,
+    Command, Delivery, MessageId, Name, Operation, Partition, PartitionId, Reply, TurnCommand,
+    decode_head, is_dated_head,
 };
 
 use crate::applied_entries::{AppliedEntries, Entries};
@@ -92,6 +92,7 @@ fn replay(partition: PartitionId, entries: &Entries) -> Result<Vec<Redone>, Stri
             .apply_entry(*index, &disclosed.head)
             .map_err(|error| format!("{at} cannot be applied: {error}"))?;
         model.day_offset_ms = machine.day_offset_ms(u64::MAX);
+        model.level = machine.format_level();
         let mut expected = model.apply_entry(*index, now, &commands);
         let told: Vec<Reply> = disclosed
             .outcomes
@@ -99,8 +100,11 @@ fn replay(partition: PartitionId, entries: &Entries) -> Result<Vec<Redone>, Stri
             .map(|outcome| outcome.reply.clone())
             .collect();
         for ((command, expected), told) in commands.iter().zip(&mut expected).zip(&told) {
-            // The progress of a replay depends on outboxes, which the model lacks.
-            if command.operation == Operation::ReadReplays {
+            // The progress of a replay depends on outboxes, which the model lacks. Nor does it time turns.
+            if matches!(
+                command.operation,
+                Operation::ReadReplays | Operation::Turn(TurnCommand::Read)
+            ) {
                 expected.clone_from(told);
             }
         }

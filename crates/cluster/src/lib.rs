@@ -17,6 +17,7 @@ mod api;
 mod clock;
 mod consumer;
 mod controller;
+mod delivery_turns;
 mod digest_prefix;
 mod encryption;
 pub mod extension;

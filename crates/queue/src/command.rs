@@ -15,6 +15,7 @@ use crate::outbox::emit::{Emission, Emit};
 use crate::replay::ReplayStep;
 use crate::send_message::SendMessage;
 use crate::timer::{PutTimers, TimerCondition, TimerQuery};
+use crate::turn::TurnCommand;
 
 const COMMAND_VERSION: u8 = 1;
 const HEAD_VERSION: u8 = 1;
@@ -167,6 +168,8 @@ pub enum Operation {
     ReadTimers(TimerQuery),
     /// Appends events and ticks to the outboxes of their targets.
     Emit(Emit),
+    /// Reads or passes the delivery turn of a queue with limits on several partitions.
+    Turn(TurnCommand),
 }
 
 impl Operation {
@@ -192,6 +195,7 @@ impl Operation {
             Self::Redirect(_) => Feature::OrderedDeadLetters.level(),
             Self::RunTimers | Self::Replay(_) | Self::ReadReplays => of_options,
             Self::Discard { .. } => Feature::DiscardBacklog.level(),
+            Self::Turn(_) => Feature::ExactLimits.level(),
             Self::Publish(publish) if publish.has_overflow() => Feature::FullSubscribers.level(),
             Self::Emit(emit) if emit.has_overflow() => Feature::FullSubscribers.level(),
             Self::PutTimers(_) | Self::DeleteTimer { .. } | Self::ReadTimers(_) | Self::Emit(_) => {
@@ -228,9 +232,11 @@ impl Operation {
                 subscribers.map(|it| 20 + 96 * it.routes.len()).sum()
             }
             Self::Deliver(deliver) => {
-                let groups = deliver.messages.iter().map(|(_, it)| &it.message_group);
-                groups
-                    .map(|it| 40 + it.as_ref().map_or(0, String::len))
+                let ids = deliver
+                    .messages
+                    .iter()
+                    .flat_map(|(_, message)| [&message.message_group, &message.deduplication_id]);
+                ids.map(|text| 20 + text.as_ref().map_or(0, String::len))
                     .sum()
             }
             Self::Restore(restore) => 320 * restore.messages.len(),
@@ -240,6 +246,7 @@ impl Operation {
             Self::Emit(emit) => emit.events.iter().map(Emission::encoded_bytes).sum(),
             Self::Trim { taken } => 24 * taken.len(),
             Self::Replay(step) => 64 * step.items.len(),
+            Self::Turn(TurnCommand::Grant { usage, .. }) => 140 * usage.groups(),
             _ => 0,
         }
     }
@@ -324,6 +331,7 @@ variants!(Operation {
     26 => DeleteTimer { key, condition },
     27 => ReadTimers(query),
     28 => Emit(emit),
+    29 => Turn(command),
 });
 
 fields! { ChosenMessage { name, message_group } }

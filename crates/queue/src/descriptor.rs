@@ -100,6 +100,11 @@ pub struct MoveOrder {
     pub sources: BTreeMap<String, QueueId>,
 }
 
+impl MoveOrder {
+    /// Stands for a source that no longer exists, whose dead letters stay. Requires [`Feature::CompleteRedrives`].
+    pub const DELETED_SOURCE: QueueId = QueueId(0);
+}
+
 /// The part of a redrive policy that the state machine needs.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Redrive {

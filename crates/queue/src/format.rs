@@ -91,6 +91,8 @@ features! {
     16 EncryptedTargets: "The inputs and templates of rule targets can be encrypted.",
     16 FullSubscribers: "Topics and buses can skip full subscribers, and a target that is pointed at another queue starts with an empty backlog.",
     16 BoundedAttempts: "A FIFO queue forgets finished receive attempts early once they have 1,000 messages.",
+    16 ExactLimits: "Caps and rates hold across partitions, retention and purges; limited groups take turns; deliveries are deduplicated.",
+    16 CompleteRedrives: "A redrive moves all that it can before it fails.",
 }
 
 impl FormatLevel {

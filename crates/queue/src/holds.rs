@@ -4,6 +4,7 @@
 use crate::descriptor::Descriptor;
 use crate::extensions::ExtensionTag;
 use crate::format::{Feature, FormatLevel};
+use crate::limits::EXACT_LIMITS;
 
 /// Of a restored queue: whether it is still closed.
 const CLOSED: ExtensionTag = ExtensionTag::new(Feature::RestoreHolds, 50);
@@ -52,10 +53,12 @@ impl Descriptor {
         }
     }
 
-    /// Whether a router of this level knows all the fields that it has to. Only partitions enforce holds.
+    /// Whether a router of this level knows all the fields that it has to. Only partitions enforce holds and limits.
     pub fn is_routable_at(&self, level: FormatLevel) -> bool {
         let mut fields = self.extensions.iter();
-        fields.all(|(tag, _)| tag.level() <= level || [CLOSED, HELD_SOURCE].contains(&tag))
+        fields.all(|(tag, _)| {
+            tag.level() <= level || [CLOSED, HELD_SOURCE, EXACT_LIMITS].contains(&tag)
+        })
     }
 
     /// Timers drop messages and make dead letters, even in a paused queue.

@@ -36,6 +36,7 @@ mod send_message;
 mod shared;
 mod slice;
 mod timer;
+mod turn;
 
 pub use applied::Applied;
 pub use backup::{ExportedMessage, MessageState, Restore, RestoredAs, RestoredMessage};
@@ -81,3 +82,4 @@ pub use timer::{
     AfterTick, PutTimer, PutTimers, Tick, TickGuard, Timer, TimerCondition, TimerError, TimerPage,
     TimerQuery,
 };
+pub use turn::{LimitUsage, TURN_MS, TurnCommand, TurnStatus};

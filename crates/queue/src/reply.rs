@@ -10,6 +10,7 @@ use crate::outbox::emit::EmitError;
 use crate::outbox::statistics::StatisticsPage;
 use crate::replay::ReplayProgress;
 use crate::timer::{TimerError, TimerPage};
+use crate::turn::{LimitUsage, TurnStatus};
 use std::sync::Arc;
 
 const VERSION: u8 = 1;
@@ -31,6 +32,8 @@ pub struct Effects {
     /// Queues whose next deadline may have changed: the leader asks
     /// [`crate::Partition::next_deadline`] again.
     pub deadline_changed: Vec<QueueId>,
+    /// Queues whose partitions take turns, and which deliver nothing here: the leader asks for a handover.
+    pub stalled_turns: Vec<QueueId>,
     /// How many messages have expired in which queues: the leader counts them.
     pub expired: Vec<(QueueId, ExpiryReason, u64)>,
     /// How many messages moved from the command's queue to its dead-letter queue: the leader counts them.
@@ -60,6 +63,7 @@ impl Effects {
         };
         add(&mut self.receivable, more.receivable);
         add(&mut self.deadline_changed, more.deadline_changed);
+        add(&mut self.stalled_turns, more.stalled_turns);
         self.expired.extend(more.expired);
         self.dead_letters += more.dead_letters;
         self.skipped += more.skipped;
@@ -117,7 +121,8 @@ pub enum Reply {
         /// Whether nothing is left to move, or the task has been halted.
         done: bool,
     },
-    /// The first message to move has no queue to go to: no effect.
+    /// The first message to move has no queue to go to: no effect. From [`crate::Feature::CompleteRedrives`] on,
+    /// [`MoveObstacle::NoSource`] means that none of the remaining messages has one.
     MoveBlocked(MoveObstacle),
     /// The slice does not have this move task: no effect.
     NoMoveTask,
@@ -127,7 +132,7 @@ pub enum Reply {
     Removed(Vec<bool>),
     /// Which of the chosen messages were moved; the others are in flight, or gone.
     Moved(Vec<bool>),
-    /// The command was matched against older subscriptions or rules, or the replay is elsewhere: no effect. Read them again.
+    /// The command was matched against older subscriptions or rules, or the replay or the turn is elsewhere: no effect. Read them again.
     Outdated,
     /// A subscription has no room for the publish, or a replay for its step: no effect.
     BacklogFull(SubscriptionId),
@@ -167,6 +172,22 @@ pub enum Reply {
     Timers(TimerPage),
     /// One result per event.
     Emitted(Vec<Result<(), EmitError>>),
+    /// The partition's part in the delivery turn.
+    Turn(TurnStatus),
+    /// The partition does not have the turn.
+    Revoked {
+        /// The number of its latest turn.
+        number: u64,
+        /// A page of its usage.
+        usage: LimitUsage,
+        /// The last message group of the page, if another page follows.
+        next: Option<Arc<str>>,
+    },
+    /// A page of a grant is applied.
+    Granted {
+        /// What the next page must name.
+        fence: u64,
+    },
 }
 
 /// Why a dead letter cannot move back yet, or ever.
@@ -257,6 +278,9 @@ pub enum SendError {
     /// Its message group is new, and the queue has [`crate::LIMITED_GROUPS_MAX`] of them.
     #[error("too many message groups")]
     TooManyGroups,
+    /// An earlier message of its FIFO group in the command was not accepted. Requires [`crate::Feature::ExactLimits`].
+    #[error("an earlier message of its group failed")]
+    EarlierMessageFailed,
 }
 
 /// Why a message was not deleted. Deleting a missing message succeeds.
@@ -408,6 +432,9 @@ variants!(Reply {
     35 => TimersChanged(results),
     36 => Timers(page),
     37 => Emitted(results),
+    38 => Turn(status),
+    39 => Revoked { number, usage, next },
+    40 => Granted { fence },
     else Received, MoveBlocked
 });
 
@@ -449,7 +476,7 @@ fields! { Origin { body, sent_at, source, redriven; is_expired } }
 fields! { Delivery { name, receive_count, first_received_at, deadline, sequence, receipt; origin } }
 fields! { Sent { id, sequence, duplicate } }
 
-variants!(SendError { 1 => NoMessageGroup, 2 => NoDeduplicationId, 3 => DelayOnFifo, 4 => TooManyGroups, });
+variants!(SendError { 1 => NoMessageGroup, 2 => NoDeduplicationId, 3 => DelayOnFifo, 4 => TooManyGroups, 5 => EarlierMessageFailed, });
 variants!(DeleteError { 1 => ForeignHandle, 2 => HandleExpired, });
 variants!(ChangeVisibilityError {
     1 => ForeignHandle,

@@ -12,7 +12,7 @@
 //! A partition may lack a queue to which its messages go back, or not know its id. The metadata then have it
 //! created there, and tell the partition of others that it will meet.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -82,6 +82,8 @@ struct TaskState {
     /// The responses of partitions since the last report.
     unreported: BTreeMap<PartitionId, MoveProgress>,
     reported_at: Instant,
+    /// The partitions whose remaining messages have nowhere to go.
+    exhausted: BTreeSet<PartitionId>,
 }
 
 /// Starts the jobs of all active tasks whenever this node leads the metadata. Runs until it is dropped.
@@ -188,6 +190,7 @@ impl Job for Redrive {
                     return Step::Progress(Duration::ZERO, None);
                 }
             }
+            Ok(Reply::MoveBlocked(MoveObstacle::NoSource)) if !self.is_last_to_stop(&task) => {}
             Ok(Reply::MoveBlocked(obstacle)) => self.remove_obstacle(obstacle).await,
             // The task or the queue has changed meanwhile.
             Ok(_) | Err(CallError::QueueGone) => {}
@@ -220,6 +223,15 @@ impl Redrive {
 
     fn state(&self) -> MutexGuard<'_, TaskState> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Notes that this partition can move no more, and returns whether none can. Only then does the task fail.
+    fn is_last_to_stop(&self, task: &Task) -> bool {
+        let exhausted = &mut self.state().exhausted;
+        exhausted.insert(self.partition);
+        task.partitions
+            .keys()
+            .all(|partition| exhausted.contains(partition))
     }
 
     /// Tells the metadata what a partition cannot move its next message to, and with it the queues that later
@@ -331,6 +343,7 @@ impl TaskState {
             earned_at: Instant::now(),
             unreported: BTreeMap::new(),
             reported_at: Instant::now(),
+            exhausted: BTreeSet::new(),
         }
     }
 

@@ -411,7 +411,7 @@ impl Sealer<'_> {
 
     /// Replaces a deduplication id, which may be the SHA-256 of the body, with its keyed hash. A queue from before the
     /// activation keeps plain ids, because it would miss the duplicates of messages that were sent before the change.
-    fn hash(&self, queue: &QueueRecord, id: &mut String) -> Result<(), KeyError> {
+    pub fn hash(&self, queue: &QueueRecord, id: &mut String) -> Result<(), KeyError> {
         let activation = self.owner.catalogue.activation();
         if activation.is_some_and(|it| it.first_queue <= queue.descriptor.id) {
             *id = self

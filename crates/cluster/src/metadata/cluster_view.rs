@@ -6,6 +6,7 @@ use hikyaku_raft::Peers;
 use std::sync::atomic::AtomicU64;
 
 use crate::clock::LogClock;
+use crate::delivery_turns::TurnRequests;
 use crate::encryption::data_keys::DataKeys;
 use crate::health::Conditions;
 use crate::limits::background::Background;
@@ -50,6 +51,8 @@ pub struct ClusterView {
     pub skipped_copies: AtomicU64,
     /// Notified by the leaders of partitions.
     pub wakeups: Wakeups,
+    /// The queues whose delivery turn this node is asked to pass.
+    pub turn_requests: TurnRequests,
     /// Collects the samples of all processes.
     pub collector: CollectorSlot,
     /// The snapshots that backups are reading.

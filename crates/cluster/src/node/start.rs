@@ -27,6 +27,7 @@ use super::snapshot_monitor::monitor_snapshots;
 use super::spread_scaler::{BUSY_QUEUES_WAITING, SpreadScaler};
 use super::volume_monitor::monitor_volume;
 use super::zone_monitor::monitor_zones;
+use crate::delivery_turns::{TurnRequests, supervise_turns};
 use crate::encryption::data_keys::DataKeys;
 use crate::encryption::monitor::monitor_keys;
 use crate::issuers::fetcher::{Fetcher, IssuerClient};
@@ -120,6 +121,7 @@ impl Node {
             expirations: Default::default(),
             skipped_copies: Default::default(),
             wakeups: Wakeups::new(settings.partitions),
+            turn_requests: TurnRequests::default(),
             collector: Default::default(),
         });
         let dissemination = Arc::new(Dissemination {
@@ -267,6 +269,11 @@ impl Node {
                 |(view, place, refusal)| announce(view, place, refusal),
             ));
         }
+        tasks.push(supervisor.spawn_restarting(
+            "delivery_turns",
+            Arc::clone(view),
+            supervise_turns,
+        ));
         if self.settings.grow_spreads {
             let scaler = SpreadScaler {
                 reports: Arc::new(tokio::sync::Mutex::new(busy_queues)),

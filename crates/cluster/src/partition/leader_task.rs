@@ -7,6 +7,7 @@ mod forced;
 mod memory;
 mod proposing;
 mod timers;
+mod turns;
 mod waking;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -124,6 +125,7 @@ pub struct LeaderTask {
     space_entry_at: Instant,
     /// Queues for which [`Self::advance_if_behind`] has a command under way. Housekeeping forgets those that failed.
     advancing: BTreeSet<QueueId>,
+    turn_asks: turns::TurnAsks,
 }
 
 /// What the task needs of its node.
@@ -204,6 +206,7 @@ impl LeaderTask {
             receive_throttle: Default::default(),
             space_entry_at: Instant::now(),
             advancing: BTreeSet::new(),
+            turn_asks: turns::TurnAsks::default(),
         }
     }
 
@@ -232,6 +235,7 @@ impl LeaderTask {
                 }
                 Some((result, calls)) = self.proposals.next() => self.finish(result, calls),
                 Some((queue, descriptor)) = self.fetches.next() => self.fetched(queue, descriptor),
+                Some(queue) = self.turn_asks.in_progress.next() => self.asked_for_turn(queue),
                 changed = self.leadership.changed() => {
                     if changed.is_err() {
                         break;
@@ -423,6 +427,7 @@ impl LeaderTask {
         for queue in self.long_polls.take_due(now_ms) {
             self.wake(queue);
             self.advance_if_behind(queue, now_ms);
+            self.ask_for_turn(queue);
         }
         if now >= self.housekeeping_at || self.timers_at().is_some_and(|at| at <= Instant::now()) {
             self.run_timers(now);
@@ -436,6 +441,7 @@ impl LeaderTask {
             self.long_polls.remove_abandoned();
             self.check_cut_off();
             self.advancing.clear();
+            self.ask_for_awaited_turns();
             self.wake_relay_if_needed();
             self.report_due_ticks();
             self.pending_deliveries.prune(now);

@@ -1,4 +1,4 @@
-//! The statistics of a tenant's queues, or of queues by id, requested from all partition leaders at once.
+//! The statistics of a tenant's queues, or of queues by id, requested from the leaders of their partitions at once.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use hikyaku_metadata::TenantId;
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Counts, PartitionId, QueueId};
+use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueId};
 
 use super::Router;
 use super::counts::{counts_from_wire, counts_to_wire};
@@ -54,8 +54,22 @@ pub enum QueueSet<'a> {
 pub struct AllQueueNumbers {
     /// By queue. One without messages may be missing.
     pub queues: BTreeMap<QueueId, QueueNumbers>,
-    /// Whether every partition's leader answered.
-    pub is_complete: bool,
+    /// The partitions of these queues whose leader did not respond.
+    missing: BTreeSet<PartitionId>,
+}
+
+impl AllQueueNumbers {
+    /// Whether the numbers of all queues are complete.
+    pub fn is_complete(&self) -> bool {
+        self.missing.is_empty()
+    }
+
+    /// Whether those of one queue are.
+    pub fn covers(&self, queue: &Descriptor) -> bool {
+        queue
+            .visited()
+            .all(|partition| !self.missing.contains(&partition))
+    }
 }
 
 impl Router {
@@ -118,15 +132,31 @@ impl Router {
         }
     }
 
-    async fn ask_leaders(&self, set: QueueSet<'_>, catalogue: &Catalogue) -> AllQueueNumbers {
-        let leaders = self.routes().iter().map(|route| route.leader().node);
-        let leaders: Vec<Option<u64>> = leaders.collect();
-        let mut all = AllQueueNumbers {
-            queues: BTreeMap::new(),
-            is_complete: leaders.iter().all(Option::is_some),
+    /// The partitions that may have messages of the queues: all, if one of them is unknown here.
+    fn partitions_of(&self, set: QueueSet<'_>, catalogue: &Catalogue) -> BTreeSet<PartitionId> {
+        let records: Option<Vec<_>> = match set {
+            QueueSet::Tenant(tenant) => Some(catalogue.list(tenant, "", None, usize::MAX)),
+            QueueSet::Ids(ids) => ids.iter().map(|id| catalogue.get(*id)).collect(),
         };
-        let leaders: BTreeSet<u64> = leaders.into_iter().flatten().collect();
-        let answers = leaders.into_iter().map(|node| async move {
+        match records {
+            Some(records) => records
+                .iter()
+                .flat_map(|record| record.descriptor.visited())
+                .collect(),
+            None => (0..).map(PartitionId).take(self.routes().len()).collect(),
+        }
+    }
+
+    async fn ask_leaders(&self, set: QueueSet<'_>, catalogue: &Catalogue) -> AllQueueNumbers {
+        let mut all = AllQueueNumbers::default();
+        let mut by_leader = BTreeMap::<u64, Vec<PartitionId>>::new();
+        for partition in self.partitions_of(set, catalogue) {
+            match self.route(partition).and_then(|route| route.leader().node) {
+                Some(leader) => by_leader.entry(leader).or_default().push(partition),
+                None => all.missing.extend([partition]),
+            }
+        }
+        let answers = by_leader.keys().map(|&node| async move {
             if node == self.node {
                 return Some(self.queue_numbers_here(set, catalogue));
             }
@@ -150,8 +180,10 @@ impl Router {
             });
             Some(numbers_from_wire(queues.await?))
         });
-        for answer in join_all(answers).await {
-            all.is_complete &= answer.is_some();
+        for (answer, partitions) in join_all(answers).await.into_iter().zip(by_leader.values()) {
+            if answer.is_none() {
+                all.missing.extend(partitions);
+            }
             for (queue, numbers) in answer.into_iter().flatten() {
                 all.queues.entry(queue).or_default().add(numbers);
             }

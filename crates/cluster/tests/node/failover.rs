@@ -78,7 +78,7 @@ async fn a_list_of_queues_is_complete_after_the_failover() {
         let numbers = process.queue_numbers(TenantId::DEFAULT).await;
         let queues = numbers.queues.values();
         let visible: u64 = queues.map(|queue| queue.counts.visible).sum();
-        assert_eq!((numbers.is_complete, visible), (true, 1));
+        assert_eq!((numbers.is_complete(), visible), (true, 1));
     })
     .await;
 }
@@ -149,4 +149,28 @@ async fn a_leader_is_not_cut_off_between_rare_heartbeats() {
         assert!(!partitions.any(|partition| partition.is_cut_off()));
         sleep(Duration::from_millis(100)).await;
     }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_lost_partition_fails_only_the_numbers_of_its_own_queues() {
+    let (wires, mut nodes) = (Wires::default(), Vec::new());
+    for (disk, node) in disks().iter().zip(1..) {
+        let mut builder = NodeBuilder::founder(&wires.used_by(node), node, disk);
+        builder.settings.replication = 1;
+        nodes.push(builder.start().await);
+    }
+    until("all are ready", || nodes.iter().all(|node| node.is_ready())).await;
+    let mut queues = Vec::new();
+    for number in 0..8 {
+        queues.push(queue(&nodes[0], &number.to_string(), false).await);
+    }
+    let is_led_by_first = |queue: &Arc<hikyaku_metadata::QueueRecord>| {
+        nodes[0].router().leads(queue.descriptor.spread[0])
+    };
+    let (near, far): (Vec<_>, Vec<_>) = queues.into_iter().partition(is_led_by_first);
+    isolate(&wires, 1);
+    let (near, far) = (&near[0].descriptor, &far[0].descriptor);
+    assert!(nodes[0].numbers_of_queues(&[near.id]).await.is_complete());
+    let both = nodes[0].numbers_of_queues(&[near.id, far.id]).await;
+    assert_eq!((both.covers(near), both.covers(far)), (true, false));
 }

@@ -72,7 +72,7 @@ async fn the_statistics_of_many_queues_arrive_in_pages() {
     sleep(Duration::from_secs(1)).await;
     for node in &nodes {
         let stats = node.queue_numbers(TenantId::DEFAULT).await;
-        assert!(stats.is_complete);
+        assert!(stats.is_complete());
         assert_eq!(stats.queues.len(), 300);
         assert!(stats.queues.values().all(|it| it.counts.visible == 1));
     }

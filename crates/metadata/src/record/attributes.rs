@@ -109,9 +109,9 @@ pub enum AttributeError {
         "limits, deduplication and debouncing cannot be combined with a Hikyaku.Spread above 1"
     )]
     FlowControlWithSpread,
-    /// The message groups of a FIFO queue cannot move to one partition.
+    /// The partitions of a FIFO queue cannot take turns yet.
     #[error(
-        "Hikyaku.MaxInFlight and Hikyaku.Rate need one partition, and this FIFO queue has several; set them at creation"
+        "Hikyaku.MaxInFlight and Hikyaku.Rate need format level 16 on a FIFO queue with several partitions: upgrade all nodes, then run `hikyaku cluster finalize`"
     )]
     QueueLimitOnSpreadFifo,
     /// One keeps the last message of an id, the other the first.

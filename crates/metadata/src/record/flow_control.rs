@@ -1,5 +1,5 @@
-//! What flow control requires of a queue. Each partition applies limits and deduplicates by itself, so all messages that
-//! a limit covers have to be on one partition.
+//! What flow control requires of a queue. Each partition deduplicates by itself, and limits let only one deliver at a time, so such
+//! a queue sends to one partition where it can.
 //!
 //! These rules need no gate: they affect only queues with a field of [`hikyaku_queue::Feature::FlowControl`] or
 //! [`hikyaku_queue::Feature::Debounce`].

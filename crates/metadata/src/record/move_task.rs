@@ -7,9 +7,8 @@
 //! the final number of moved messages is exact, however the task ends.
 //!
 //! A partition may find that it has no queue for a message to go to. The metadata then either make
-//! that queue a guest in the partition, or fail the task: the destination or the message's source
-//! queue is deleted, or the message has no source. Messages that were not moved stay in the
-//! dead-letter queue.
+//! that queue a guest in the partition, or let the partition skip the message. The task fails at once if its destination is
+//! deleted, and at its end if messages were skipped, which stay in the dead-letter queue.
 //!
 //! Invariants: only the latest task of a queue can be active, and the descriptor orders that one;
 //! the order is halted unless the task is running.

@@ -107,7 +107,7 @@ fn debouncing_excludes_deduplication() {
 }
 
 #[test]
-fn a_fifo_queue_with_a_limit_of_its_own_has_one_partition_also_after_a_restore() {
+fn a_fifo_queue_with_a_limit_of_its_own_takes_turns_or_is_created_on_one_partition() {
     let by_group = |tag| Attributes {
         deduplication_scope: Some(DeduplicationScope::MessageGroup),
         ..option(tag, "1/1")
@@ -116,11 +116,24 @@ fn a_fifo_queue_with_a_limit_of_its_own_has_one_partition_also_after_a_restore()
     wide.set(1, QUEUE, option(QueueOptions::DEDUPLICATION, "60"));
     assert_eq!(wide.record(QUEUE).options().deduplication_seconds, Some(60));
     assert_eq!(width(wide), 3);
+    assert!(!wide.record(QUEUE).descriptor.takes_turns());
+    wide.set(1, QUEUE, option(QueueOptions::MAX_IN_FLIGHT, "1"));
+    assert_eq!(
+        (width(wide), wide.record(QUEUE).descriptor.takes_turns()),
+        (3, true)
+    );
+
+    let older = &mut at_level(FormatLevel(15));
+    older.ask(
+        0,
+        create("jobs.fifo", by_group(QueueOptions::RATE_PER_GROUP)),
+    );
     assert_rejected(
-        wide,
+        older,
         option(QueueOptions::MAX_IN_FLIGHT, "1"),
         AttributeError::QueueLimitOnSpreadFifo,
     );
+    assert!(!older.record(QUEUE).descriptor.has_exact_limits());
 
     let narrow = with_queue("jobs.fifo", by_group(QueueOptions::RATE));
     let mut restored = at_level(FormatLevel::LATEST);

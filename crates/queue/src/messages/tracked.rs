@@ -335,6 +335,17 @@ impl TrackedMessages {
             .chain(by_time_grouped.take_while(passed))
     }
 
+    /// The messages that are still in flight at `now`.
+    pub fn in_flight_after(&self, now: u64) -> impl Iterator<Item = (PackedName, TrackedMessage)> {
+        let ahead = [&self.by_time, &self.by_time_grouped]
+            .into_iter()
+            .flat_map(move |order| order.range_from((now.saturating_add(1), 0)));
+        let names = ahead
+            .filter(|((_, name_and_delayed), ())| name_and_delayed & 1 == 0)
+            .map(|(due, ())| name(due));
+        names.filter_map(|name| Some((name, self.get(name)?)))
+    }
+
     /// When messages became visible in `(advanced_to, now]`, and which, as [`Self::passed`] has them.
     pub fn released(&self, now: u64) -> impl Iterator<Item = (u64, PackedName)> {
         self.passed(now).map(|due| (due.0, name(due)))

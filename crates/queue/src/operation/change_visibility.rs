@@ -2,7 +2,7 @@
 //!
 //! On a standard queue every handle of the message is accepted, as on AWS, even after the message
 //! became visible. On a FIFO queue only the latest one, and only until its visibility timeout ends.
-//! A message that is no longer in flight is hidden again only if the caps have room for it.
+//! A message that is no longer in flight is hidden again only if the caps have room for it. The lease of a removed message can be changed too.
 
 use super::context::Context;
 use crate::command::VisibilityChange;
@@ -29,17 +29,22 @@ fn change_visibility(
     let name = context
         .name(handle)
         .ok_or(ChangeVisibilityError::ForeignHandle)?;
-    let tracked = slice
-        .tracked(name)
-        .ok_or(ChangeVisibilityError::NotAvailable)?;
+    let visible_at = now.saturating_add(change.timeout_ms);
+    let is_too_long =
+        change.timeout_ms > 0 && visible_at > handle.received_at.saturating_add(TOTAL_TIMEOUT_MS);
+    let Some(tracked) = slice.tracked(name) else {
+        let is_leased =
+            !is_too_long && slice.change_lease(name, handle.receive_number, visible_at, now);
+        return is_leased
+            .then_some(())
+            .ok_or(ChangeVisibilityError::NotAvailable);
+    };
     if let Messages::Fifo(_) = slice.messages
         && !tracked.is_held_by(handle, now)
     {
         return Err(ChangeVisibilityError::HandleExpired);
     }
-    let visible_at = now.saturating_add(change.timeout_ms);
-    let latest = handle.received_at.saturating_add(TOTAL_TIMEOUT_MS);
-    if change.timeout_ms > 0 && visible_at > latest {
+    if is_too_long {
         return Err(ChangeVisibilityError::TotalTimeoutTooLong);
     }
     if change.timeout_ms > 0 && !tracked.is_in_flight(now) && !slice.may_hide_again(name, now) {

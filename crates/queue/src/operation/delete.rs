@@ -22,6 +22,8 @@ fn delete(slice: &mut Slice, context: &Context, handle: &ReceiptHandle) -> Resul
     let name = context.name(handle).ok_or(DeleteError::ForeignHandle)?;
     // Deleting a missing message succeeds: a client that lost the answer deletes it again.
     let Some(tracked) = slice.tracked(name) else {
+        let now = context.applied.now;
+        slice.change_lease(name, handle.receive_number, now, now);
         return Ok(());
     };
     match slice.with_mut(name) {

@@ -19,7 +19,7 @@ use crate::slice::dead_lettering::DeadLettering;
 use context::Context;
 
 pub(crate) use receive::{is_refused, repeated_receive};
-pub(crate) use send::accept;
+pub(crate) use send::{accept, deduplicate_standard};
 
 /// Applies one operation; `None` if it is not an operation on a slice. `requests` is for the
 /// operation that takes an answer back, `dead_lettering` for the one that finds dead letters.
@@ -68,6 +68,7 @@ pub(crate) fn apply(
         | Operation::DeleteTimer { .. }
         | Operation::ReadTimers(_)
         | Operation::Emit(_)
+        | Operation::Turn(_)
         | Operation::Publish(_)
         | Operation::Deliver(_)
         | Operation::Redirect(_)

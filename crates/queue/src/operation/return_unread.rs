@@ -53,6 +53,9 @@ pub(super) fn apply(
 fn take_back(slice: &mut Slice, context: &Context, delivery: &Delivery) {
     let now = context.applied.now;
     let Some((name, tracked)) = latest(slice, context, delivery) else {
+        if let Some(name) = context.name(&delivery.receipt) {
+            slice.change_lease(name, delivery.receipt.receive_number, now, now);
+        }
         return;
     };
     // The holder of an older handle has set this timeout and relies on it.

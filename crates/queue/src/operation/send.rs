@@ -1,9 +1,12 @@
-//! Send: adds messages in order; each one succeeds or fails alone.
+//! Send: adds messages in order; each one succeeds or fails alone, except that the rest of a FIFO group fails with it.
 //!
 //! A partition outside the queue's spread takes none: receives may no longer ask it, so the messages
 //! would never be received.
 
+use std::collections::BTreeSet;
+
 use super::context::Context;
+use crate::format::Feature;
 use crate::ids::PackedName;
 use crate::reply::{Reply, SendError, Sent};
 use crate::send_message::SendMessage;
@@ -16,14 +19,22 @@ pub(super) fn apply(slice: &mut Slice, context: &Context, messages: &[SendMessag
         return Reply::TakesNoSends;
     }
     let takes_delays = slice.options().maximum_delay_seconds.is_some();
+    let keeps_order =
+        matches!(slice.messages, Messages::Fifo(_)) && context.level.supports(Feature::ExactLimits);
+    let mut failed_groups = BTreeSet::new();
     let results = (context.first_ordinal..)
         .zip(messages)
         .map(|(ordinal, message)| {
+            let group = message.message_group.as_deref().filter(|_| keeps_order);
+            if group.is_some_and(|group| failed_groups.contains(group)) {
+                return Err(SendError::EarlierMessageFailed);
+            }
             if slice.rejects_group_of(message) {
                 return Err(SendError::TooManyGroups);
             }
             let name = PackedName::new(context.applied.index, ordinal);
-            let sent = accept(slice, context, name, message, takes_delays)?;
+            let sent = accept(slice, context, name, message, takes_delays)
+                .inspect_err(|_| failed_groups.extend(group))?;
             if !sent.duplicate {
                 slice.send(name, message, context.moment, context.level);
             }
@@ -43,7 +54,7 @@ pub(crate) fn accept(
 ) -> Result<Sent, SendError> {
     match &mut slice.messages {
         Messages::Standard(_) => {
-            let first = deduplicate_standard(slice, context, name, message);
+            let first = deduplicate_standard(slice, name, message, context.applied.now);
             Ok(Sent {
                 id: first.map_or(message.id, |first| first.id),
                 sequence: None,
@@ -55,11 +66,11 @@ pub(crate) fn accept(
 }
 
 /// Remembers a message's deduplication id, if the standard queue has a window. For a known id, returns its first message.
-fn deduplicate_standard(
+pub(crate) fn deduplicate_standard(
     slice: &mut Slice,
-    context: &Context,
     name: PackedName,
     message: &SendMessage,
+    now: u64,
 ) -> Option<First> {
     let state = slice.option_state.as_mut()?;
     let id = state
@@ -67,7 +78,7 @@ fn deduplicate_standard(
         .deduplication_seconds
         .and(message.deduplication_id.as_deref())?;
     let sent = First {
-        sent_at: context.applied.now,
+        sent_at: now,
         id: message.id,
         name,
     };

@@ -116,8 +116,8 @@ pub enum Failure {
 pub struct Deliver {
     /// The partition of the outbox.
     pub source: PartitionId,
-    /// The items by their numbers, without a gap after the last one that the queue has taken. They bypass deduplication:
-    /// after an outage, equal ids that were published hours apart arrive together.
+    /// The items by their numbers, without a gap after the last one that the queue has taken. They bypass a FIFO queue's
+    /// deduplication: after an outage, equal ids that were published hours apart arrive together.
     pub messages: Vec<(u64, SendMessage)>,
     /// The queue takes nothing while it holds this many messages.
     pub capacity: Option<u32>,

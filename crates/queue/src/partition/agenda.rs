@@ -13,6 +13,7 @@ pub(super) struct Agenda {
     /// By the wall-clock time of their next keyed timer.
     pub ticks: BTreeSet<(u64, QueueId)>,
     pub replaying: BTreeSet<QueueId>,
+    pub awaiting_turn: BTreeSet<QueueId>,
 }
 
 impl Agenda {
@@ -29,9 +30,14 @@ impl Agenda {
             }
             order.extend(after.map(|at| (at, queue)));
         }
-        match after.is_replaying {
-            true => self.replaying.insert(queue),
-            false => self.replaying.remove(&queue),
-        };
+        for (queues, is_member) in [
+            (&mut self.replaying, after.is_replaying),
+            (&mut self.awaiting_turn, after.awaits_turn),
+        ] {
+            match is_member {
+                true => queues.insert(queue),
+                false => queues.remove(&queue),
+            };
+        }
     }
 }

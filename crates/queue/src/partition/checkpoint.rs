@@ -20,6 +20,7 @@ use crate::messages::transferred::TransferredMessages;
 use crate::outbox::Outboxes;
 use crate::requests::Requests;
 use crate::slice::fair::FairGroups;
+use crate::slice::move_scan::SCAN_START;
 use crate::slice::timers::NextWork;
 use crate::slice::{Slice, TaskProgress};
 
@@ -117,7 +118,7 @@ impl Partition {
             }
         }
         if redriven {
-            write_moving(&mut writer, &moving);
+            write_moving(&mut writer, &moving, self.format_level());
         }
         if version >= SIZES_VERSION {
             writer.length(with_sizes.len());
@@ -191,7 +192,7 @@ impl Partition {
             read_fair(&mut reader, &mut slices)?;
         }
         if redriven {
-            read_moving(&mut reader, &mut slices)?;
+            read_moving(&mut reader, &mut slices, partition.format_level())?;
         }
         if version >= SIZES_VERSION {
             read_sizes(&mut reader, &mut slices)?;
@@ -344,7 +345,7 @@ fn read_fair(
     Ok(())
 }
 
-fn write_moving(writer: &mut Writer, slices: &[&Slice]) {
+fn write_moving(writer: &mut Writer, slices: &[&Slice], level: FormatLevel) {
     writer.length(slices.len());
     for slice in slices {
         let moving = slice.moving.expect("these have a task");
@@ -352,12 +353,16 @@ fn write_moving(writer: &mut Writer, slices: &[&Slice]) {
         writer.move_task(moving.task);
         writer.number(moving.before);
         writer.number(moving.total);
+        if level.supports(Feature::CompleteRedrives) {
+            moving.skipped_to.write(writer);
+        }
     }
 }
 
 fn read_moving(
     reader: &mut Reader<'_>,
     slices: &mut BTreeMap<QueueId, Slice>,
+    level: FormatLevel,
 ) -> Result<(), DecodeError> {
     for _ in 0..reader.length("slices with move tasks")? {
         let slice = slices.get_mut(&reader.queue()?);
@@ -366,6 +371,10 @@ fn read_moving(
             task: reader.move_task()?,
             before: reader.number("beginning of a move task")?,
             total: reader.number("messages moved")?,
+            skipped_to: match level.supports(Feature::CompleteRedrives) {
+                true => Coded::read(reader, "skipped messages")?,
+                false => SCAN_START,
+            },
         });
     }
     Ok(())

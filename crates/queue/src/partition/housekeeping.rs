@@ -52,6 +52,8 @@ impl Partition {
         }
         if slice.has_candidate(now) {
             outcome.effects.receivable.push(queue);
+        } else if slice.takes_turns() {
+            outcome.effects.stalled_turns.push(queue);
         }
         outcome.effects.deadline_changed.push(queue);
         self.reindex(queue);

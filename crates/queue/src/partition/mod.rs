@@ -27,6 +27,7 @@ mod time_of_day;
 mod timers;
 mod topics;
 mod transfers;
+mod turns;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -199,6 +200,7 @@ impl Partition {
             Operation::Remove { messages } => self.remove_chosen(&command, messages),
             Operation::ReadReplays => without_effect(Reply::Replays(self.replays(command.queue))),
             Operation::RunTimers => self.run_timers(&command),
+            Operation::Turn(turn) => self.apply_turn(&command, turn),
             Operation::Replay(step) => self.replay(command.queue, step),
             Operation::Restore(restore) => self.restore(command.queue, restore, first_ordinal),
             Operation::ReadTimers(query) => {
@@ -348,11 +350,13 @@ impl Partition {
                 slice.advance_to(now);
                 let is_purged = descriptor.purge_epoch > slice.descriptor.purge_epoch;
                 slice.put_descriptor(descriptor, now);
+                slice.reset_turn(self.applied.index);
                 slice.start_ordered_task(self.applied.index);
                 self.discard_unwanted_copies(queue, is_purged);
             }
             (QueueState::Active, None) => {
                 let mut slice = Slice::new(descriptor, now);
+                slice.reset_turn(self.applied.index);
                 slice.start_ordered_task(self.applied.index);
                 self.host(queue, slice);
             }
@@ -505,6 +509,10 @@ fn effects(queue: QueueId, slice: &Slice, deadline_before: Option<u64>, now: u64
     Effects {
         receivable: receivable.then_some(queue).into_iter().collect(),
         deadline_changed: deadline_changed.then_some(queue).into_iter().collect(),
+        stalled_turns: (!receivable && slice.takes_turns())
+            .then_some(queue)
+            .into_iter()
+            .collect(),
         ..Effects::default()
     }
 }

@@ -3,7 +3,8 @@
 //! The task is part of the queue's descriptor. The slice remembers at which log index it learned of
 //! the task, and moves what is older: visible messages only, oldest first. Messages in flight or
 //! delayed move once they are visible, so the task lasts until no older message is left. Each step
-//! moves a few messages within one entry, so no message is ever in both queues or in neither.
+//! moves a few messages within one entry, so no message is ever in both queues or in neither. Messages without a source, or whose source
+//! was deleted, are skipped.
 //!
 //! A message goes to the slice of its queue in the same partition. The descriptor of that queue must
 //! list the partition, because receives ask no others. If it does not, nothing moves until the
@@ -15,9 +16,12 @@ use super::transfers::Arrival;
 use super::{Partition, effects, has_taken_effect};
 use crate::command::Command;
 use crate::descriptor::QueueKind;
+use crate::format::Feature;
 use crate::ids::{MoveTaskId, PackedName, QueueId};
 use crate::reply::{MoveObstacle, Outcome, Reply};
 use crate::slice::dead_lettering::MOVES_MAX;
+use crate::slice::move_scan::MoveScan;
+use crate::slice::{Slice, TaskProgress};
 
 impl Partition {
     pub(super) fn move_back(&mut self, command: &Command, task: MoveTaskId, max: u8) -> Outcome {
@@ -46,19 +50,41 @@ impl Partition {
             return Reply::NoMoveTask;
         };
         let halted = order.halted;
-        let movable = match halted {
-            true => Vec::new(),
-            false => slice.movable(moving.before, max, now),
+        let skips = !halted
+            && order.destination.is_none()
+            && self.format_level().supports(Feature::CompleteRedrives);
+        let scan = skips.then(|| slice.scan_dead_letters(max, now)).flatten();
+        let is_stuck =
+            scan.as_ref().is_some_and(MoveScan::is_exhausted) && slice.has_older(moving.before);
+        let (movable, skipped_to) = match scan {
+            Some(scan) => (scan.found, scan.skipped_to),
+            None => {
+                let names = slice.movable(moving.before, if halted { 0 } else { max }, now);
+                (
+                    names.into_iter().map(|name| (name, None)).collect(),
+                    moving.skipped_to,
+                )
+            }
         };
+        let moving = TaskProgress {
+            skipped_to,
+            ..moving
+        };
+        self.advanced_slice(queue).moving = Some(moving);
+        if is_stuck {
+            return Reply::MoveBlocked(MoveObstacle::NoSource);
+        }
         let mut moved = 0;
-        for name in movable {
+        for (name, group) in movable {
             match self.destination(queue, name) {
                 Ok(target) => {
-                    let hosted = self
-                        .slices
-                        .get_mut(&queue)
-                        .expect("the slice was just used");
-                    let message = hosted.slice.take_out(name, now);
+                    let slice = self.advanced_slice(queue);
+                    let message = match skips {
+                        true => slice
+                            .remove(name, group.as_deref(), now)
+                            .expect("the message was just found"),
+                        false => slice.take_out(name, now),
+                    };
                     self.start_transfers([message], target, &Arrival::Redriven);
                     moved += 1;
                 }
@@ -67,19 +93,24 @@ impl Partition {
                 Err(_) => break,
             }
         }
-        let hosted = self
-            .slices
-            .get_mut(&queue)
-            .expect("the slice was just used");
-        let slice = &mut hosted.slice;
+        let slice = self.advanced_slice(queue);
         let total = moving.total + u64::from(moved);
         let done = halted || !slice.has_older(moving.before);
-        slice.moving = Some(crate::slice::TaskProgress { total, ..moving });
+        slice.moving = Some(TaskProgress { total, ..moving });
         Reply::MovedBack {
             now: moved,
             total,
             done,
         }
+    }
+
+    /// The slice that the command has advanced.
+    fn advanced_slice(&mut self, queue: QueueId) -> &mut Slice {
+        &mut self
+            .slices
+            .get_mut(&queue)
+            .expect("the slice was just used")
+            .slice
     }
 
     /// The queue that a message goes to, or why it cannot go now.

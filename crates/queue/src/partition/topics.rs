@@ -10,7 +10,7 @@ use crate::command::{Command, Operation};
 use crate::descriptor::QueueKind;
 use crate::format::Feature;
 use crate::ids::{PackedName, QueueId};
-use crate::operation::accept;
+use crate::operation::{accept, deduplicate_standard};
 use crate::outbox::commands::{Deliver, Destination, Publish};
 use crate::outbox::{Accepted, Item, Outboxes};
 use crate::replay::ReplayItem;
@@ -163,12 +163,17 @@ impl Partition {
         let deadline_before = slice.next_deadline(now);
         let (moment, level) = (self.moment(), self.format_level());
         let slice = self.use_slice(queue);
+        let deduplicates =
+            slice.descriptor.kind == QueueKind::Standard && level.supports(Feature::ExactLimits);
         let mut inserted = 0;
         for (ordinal, (number, message)) in (first_ordinal..).zip(&deliver.messages) {
             if *number <= mark {
                 continue;
             }
-            slice.send(PackedName::new(index, ordinal), message, moment, level);
+            let name = PackedName::new(index, ordinal);
+            if !deduplicates || deduplicate_standard(slice, name, message, now).is_none() {
+                slice.send(name, message, moment, level);
+            }
             mark = *number;
             inserted += 1;
         }

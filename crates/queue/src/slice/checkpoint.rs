@@ -2,12 +2,14 @@
 
 use super::Slice;
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::Coded;
 use crate::descriptor::{Descriptor, QueueKind};
 use crate::messages::expiries::Expiries;
 use crate::options::QueueOptions;
 use crate::slice::fifo::Fifo;
 use crate::slice::group_rates::GroupRates;
 use crate::slice::messages::Messages;
+use crate::slice::occupied::OccupiedSlots;
 use crate::slice::option_state::OptionState;
 use crate::slice::standard::Standard;
 
@@ -33,6 +35,9 @@ impl Slice {
         }
         if matches!(self.messages, Messages::Fifo(_)) && self.by_priority().count() > 1 {
             return Err("a FIFO queue has no priorities");
+        }
+        if self.takes_turns() != self.descriptor.takes_turns() {
+            return Err("a slice takes turns when its descriptor says so");
         }
         self.option_state.iter().try_for_each(|it| it.check())
     }
@@ -99,6 +104,15 @@ impl Slice {
         if let Some(rates) = self.messages.group_rates() {
             rates.write(writer);
         }
+        if let Some(state) = &self.option_state
+            && let Some(slots) = &state.occupied
+        {
+            slots.write(writer);
+            state.turn.write(writer);
+        }
+        if let Some(fair) = self.messages.fair() {
+            fair.write_round_robin(writer);
+        }
     }
 
     pub fn read_options(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
@@ -112,6 +126,17 @@ impl Slice {
                 .map(|rate| GroupRates::read(reader, rate));
             self.messages
                 .set_group_limits(limits.max_in_flight_per_group, rates.transpose()?);
+        }
+        if self.descriptor.has_exact_limits()
+            && limits.is_any()
+            && let Some(state) = &mut self.option_state
+        {
+            state.occupied = Some(Box::new(OccupiedSlots::read(reader, &mut self.messages)?));
+            state.turn = Coded::read(reader, "turn")?;
+            self.follow_exact_limits();
+        }
+        if let Messages::Standard(standard) = &mut self.messages {
+            standard.read_round_robin(reader)?;
         }
         Ok(())
     }

@@ -42,7 +42,18 @@ impl Slice {
         }
     }
 
-    fn bucket(&self) -> Option<(TokenBucket, Rate)> {
+    /// Tells the groups of a standard queue whether their limits are exact.
+    pub(super) fn follow_exact_limits(&mut self) {
+        let (is_exact, is_per_group) = (self.occupied().is_some(), self.limits().is_per_group());
+        if let Messages::Standard(standard) = &mut self.messages {
+            if !is_exact {
+                standard.clear_occupied();
+            }
+            standard.set_round_robin(is_exact && is_per_group);
+        }
+    }
+
+    pub(super) fn bucket(&self) -> Option<(TokenBucket, Rate)> {
         let state = self.option_state.as_ref()?;
         Some((state.bucket.unwrap_or_default(), state.options.limits.rate?))
     }
@@ -50,7 +61,10 @@ impl Slice {
     fn room_under_cap(&self, now: u64) -> u64 {
         let cap = self.limits().max_in_flight;
         cap.map_or(u64::MAX, |cap| {
-            u64::from(cap).saturating_sub(self.in_flight(now))
+            let occupied = self
+                .occupied()
+                .map_or(0, |slots| slots.elsewhere + slots.leases());
+            u64::from(cap).saturating_sub(self.in_flight(now) + occupied)
         })
     }
 
@@ -59,17 +73,23 @@ impl Slice {
             .map_or(u64::MAX, |(bucket, rate)| bucket.tokens(rate, now))
     }
 
-    /// How many deliveries the cap and the rate of the queue allow.
+    /// How many deliveries the turn, the cap and the rate of the queue allow.
     pub fn allowance(&self, now: u64) -> u64 {
-        self.room_under_cap(now).min(self.tokens(now))
+        match self.lacks_turn() {
+            true => 0,
+            false => self.room_under_cap(now).min(self.tokens(now)),
+        }
     }
 
-    /// Charges the queue's rate for deliveries.
+    /// Charges the queue's rate and the turn for deliveries.
     pub fn take_tokens(&mut self, deliveries: usize, now: u64) {
-        if let Some(state) = &mut self.option_state
-            && let Some(rate) = state.options.limits.rate
-            && deliveries > 0
-        {
+        let Some(state) = self.option_state.as_mut().filter(|_| deliveries > 0) else {
+            return;
+        };
+        if let Some(turn) = &mut state.turn {
+            turn.count_deliveries(deliveries);
+        }
+        if let Some(rate) = state.options.limits.rate {
             state
                 .bucket
                 .get_or_insert_default()
@@ -105,6 +125,10 @@ impl Slice {
                 return Some(Limit::RatePerGroup);
             }
         }
+        // The holder knows better.
+        if self.lacks_turn() {
+            return None;
+        }
         if self.room_under_cap(now) == 0 {
             return Some(Limit::MaxInFlight);
         }
@@ -119,7 +143,8 @@ impl Slice {
             }
             _ => false,
         };
-        !is_group_full && self.room_under_cap(now) > 0
+        let is_unknown = self.lacks_turn() && self.limits().has_cap();
+        !is_unknown && !is_group_full && self.room_under_cap(now) > 0
     }
 
     /// Whether a message is rejected, because its group is new and there are too many with a limit.

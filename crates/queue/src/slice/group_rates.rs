@@ -95,6 +95,27 @@ impl GroupRates {
         bucket.empty_until(self.rate, now)
     }
 
+    /// Takes tokens until a group's bucket lacks at least so many ticks, and returns [`Self::empty_until`].
+    pub fn drain_to(&mut self, key: &Arc<str>, missing_ticks: u64, now: u64) -> Option<u64> {
+        let mut bucket = self.bucket(key);
+        if missing_ticks > bucket.missing_ticks(self.rate, now) {
+            bucket.drain_to(self.rate, missing_ticks, now);
+            self.put(Arc::clone(key), bucket);
+        }
+        bucket.empty_until(self.rate, now)
+    }
+
+    /// What each bucket lacks, from a group on.
+    pub fn missing_ticks_from(
+        &self,
+        key: &Arc<str>,
+        now: u64,
+    ) -> impl Iterator<Item = (&Arc<str>, u64)> {
+        self.buckets
+            .range_from(key)
+            .map(move |(key, bucket)| (key, bucket.missing_ticks(self.rate, now)))
+    }
+
     fn put(&mut self, key: Arc<str>, bucket: TokenBucket) {
         if let Some(before) = self.buckets.insert(Arc::clone(&key), bucket) {
             self.by_full_at

@@ -13,6 +13,7 @@ use crate::slice::dead_lettering::{DeadLettering, RemovedMessage};
 use crate::slice::fair::{FairGroups, NoisyCounts};
 use crate::slice::fifo::Fifo;
 use crate::slice::group_rates::GroupRates;
+use crate::slice::occupied::Lease;
 use crate::slice::standard::Standard;
 use crate::slice::throttled::ThrottledGroups;
 
@@ -208,9 +209,16 @@ impl Messages {
     }
 
     /// Counts passed deadlines and drops messages sent at or before `horizon`, at most `budget`. Returns how many it dropped.
-    pub fn advance_to(&mut self, now: u64, horizon: Option<u64>, budget: &mut usize) -> u64 {
+    /// The leases of those in flight are added to `leases`.
+    pub fn advance_to(
+        &mut self,
+        now: u64,
+        horizon: Option<u64>,
+        budget: &mut usize,
+        leases: &mut Vec<(PackedName, Lease)>,
+    ) -> u64 {
         let before = self.len();
-        either!(self, it => it.advance_to(now, horizon, budget));
+        either!(self, it => it.advance_to(now, horizon, budget, leases));
         before - self.len()
     }
 

@@ -17,6 +17,8 @@ pub(crate) mod fifo;
 mod flow_control;
 mod group_rates;
 pub(crate) mod messages;
+pub(crate) mod move_scan;
+mod occupied;
 pub(crate) mod option_state;
 pub(crate) mod peek;
 pub(crate) mod receive_attempts;
@@ -26,6 +28,7 @@ pub(crate) mod standard;
 mod throttled;
 pub(crate) mod timers;
 mod token_bucket;
+mod turn;
 
 use crate::descriptor::{Descriptor, QueueKind};
 use crate::ids::{MoveTaskId, PackedName};
@@ -42,6 +45,7 @@ use dead_lettering::{CarriedOptions, RemovedMessage};
 use debounce::DebouncedIds;
 use deduplication::Deduplication;
 pub(crate) use messages::Messages;
+use move_scan::{SCAN_START, ScanPosition};
 use option_state::OptionState;
 use replay::Replay;
 
@@ -74,6 +78,8 @@ pub(crate) struct TaskProgress {
     pub before: u64,
     /// Messages moved.
     pub total: u64,
+    /// The messages up to here have nowhere to go.
+    pub skipped_to: ScanPosition,
 }
 
 impl Slice {
@@ -166,6 +172,7 @@ impl Slice {
                 task,
                 before: index,
                 total: 0,
+                skipped_to: SCAN_START,
             });
         }
     }
@@ -237,6 +244,8 @@ impl Slice {
     /// Replaces the descriptor by a newer one. The slice must have been advanced to `now`.
     pub fn put_descriptor(&mut self, newer: Descriptor, now: u64) {
         let purged = newer.purge_epoch > self.descriptor.purge_epoch;
+        self.clear_usage();
+        let mut leases = Vec::new();
         // The kind is fixed at creation: the slice's messages are stored in its form.
         let kind = match (self.descriptor.kind, newer.kind) {
             (QueueKind::Fifo { .. }, kind @ QueueKind::Fifo { .. }) => kind,
@@ -245,7 +254,10 @@ impl Slice {
         self.descriptor = Descriptor { kind, ..newer };
         self.update_retention_start(now);
         if purged {
-            // A purge refills no token bucket.
+            // A purge refills no token bucket, and frees no slot.
+            if self.descriptor.has_exact_limits() {
+                leases = self.leases_in_flight(now);
+            }
             let rates = self.messages.group_rates().cloned();
             let cap = self.limits().max_in_flight_per_group;
             self.messages = Messages::new(&self.descriptor);
@@ -254,11 +266,15 @@ impl Slice {
                 **state = OptionState {
                     options: state.options,
                     bucket: state.bucket,
+                    occupied: state.occupied.take(),
                     replays: std::mem::take(&mut state.replays),
                     ..OptionState::default()
                 };
                 let replays = state.replays.values_mut();
                 replays.for_each(|it| it.stop(ReplayState::Failed));
+            }
+            if let Some((slots, messages)) = self.occupied_mut() {
+                slots.update_groups(messages);
             }
             self.advance_to(now);
         } else if let Messages::Fifo(fifo) = &mut self.messages {
@@ -271,6 +287,7 @@ impl Slice {
             }
         }
         self.apply_options(now);
+        self.keep_leases(leases);
     }
 
     fn update_retention_start(&mut self, now: u64) {
@@ -286,6 +303,7 @@ impl Slice {
     /// Follows the options and the replay orders of the descriptor.
     fn apply_options(&mut self, now: u64) {
         let options = QueueOptions::of(&self.descriptor.extensions);
+        let is_exact = self.descriptor.has_exact_limits() && options.limits.is_any();
         if options.on_expiry.is_none() {
             self.by_priority_mut()
                 .for_each(|it| *it.expiries_mut() = Expiries::default());
@@ -300,6 +318,7 @@ impl Slice {
         if options.debounce.is_none() {
             state.debounced = DebouncedIds::default();
         }
+        state.occupied = is_exact.then(|| state.occupied.take().unwrap_or_default());
         let limits_before = state.options.limits;
         state.options = options;
         let mut before = std::mem::take(&mut state.replays);
@@ -322,6 +341,7 @@ impl Slice {
             self.option_state = None;
         }
         self.change_limits(limits_before, now);
+        self.follow_exact_limits();
     }
 
     /// Lets time pass up to `now`: counts deadlines and drops messages past their retention. Each message is
@@ -336,8 +356,9 @@ impl Slice {
         self.forget_passed(now, budget);
         let horizon = now.checked_sub(self.descriptor.retention_ms);
         let horizon = horizon.filter(|horizon| *horizon >= self.retention_start);
+        let mut leases = Vec::new();
         let Some(state) = &mut self.option_state else {
-            self.expired += self.messages.advance_to(now, horizon, budget);
+            self.expired += self.messages.advance_to(now, horizon, budget, &mut leases);
             return;
         };
         state.prioritized.retain(|it| it.len() > 0);
@@ -350,9 +371,11 @@ impl Slice {
         };
         let expired: u64 = self
             .by_priority_mut()
-            .map(|messages| messages.advance_to(now, horizon, budget))
+            .map(|messages| messages.advance_to(now, horizon, budget, &mut leases))
             .sum();
         self.expired += expired;
+        self.keep_leases(leases);
+        self.end_passed_leases(now, budget);
         for (_, name) in timed_out {
             self.back_off(name, now);
         }

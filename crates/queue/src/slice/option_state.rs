@@ -14,9 +14,11 @@ use crate::options::{Priority, QueueOptions};
 use crate::slice::debounce::DebouncedIds;
 use crate::slice::deduplication::Deduplication;
 use crate::slice::messages::Messages;
+use crate::slice::occupied::OccupiedSlots;
 use crate::slice::replay::Replay;
 use crate::slice::standard::Standard;
 use crate::slice::token_bucket::TokenBucket;
+use crate::slice::turn::Turn;
 
 /// Announces keyed timers. It stands where the number of priorities does otherwise, which is at most 3.
 const HAS_TIMERS: u8 = 64;
@@ -39,6 +41,10 @@ pub(crate) struct OptionState {
     pub deduplication: Deduplication,
     /// Empty unless the queue debounces.
     pub debounced: DebouncedIds,
+    /// While the limits are exact.
+    pub occupied: Option<Box<OccupiedSlots>>,
+    /// While the partitions of the queue take turns to deliver.
+    pub turn: Option<Turn>,
 }
 
 impl OptionState {
@@ -83,6 +89,7 @@ impl OptionState {
             + self.history.bytes()
             + self.deduplication.bytes()
             + self.debounced.bytes()
+            + self.occupied.as_ref().map_or(0, |slots| slots.bytes())
             + replays
     }
 
@@ -155,6 +162,8 @@ impl OptionState {
                 Some(_) => DebouncedIds::read(reader)?,
                 None => DebouncedIds::default(),
             },
+            occupied: None,
+            turn: None,
         })
     }
 }

@@ -1,4 +1,4 @@
-//! What a slice remembers for a while, with or without messages: deduplication ids, receive attempts and token buckets.
+//! What a slice remembers for a while, with or without messages: deduplication ids, receive attempts, token buckets and leases.
 
 use super::Slice;
 use crate::slice::deduplication::DEFAULT_WINDOW_SECONDS;
@@ -23,6 +23,7 @@ impl Slice {
             of_fifo,
             state.deduplication.next_end(window_ms),
             state.bucket_full_at(),
+            state.occupied.as_ref().and_then(|slots| slots.next_end()),
             self.messages.group_rates().and_then(GroupRates::next_end),
         ];
         ends.into_iter().flatten().min()

@@ -16,6 +16,7 @@ pub(crate) struct NextWork {
     /// For its keyed timers, in wall-clock time. Only an `Emit` fires these.
     pub tick: Option<u64>,
     pub is_replaying: bool,
+    pub awaits_turn: bool,
 }
 
 impl NextWork {
@@ -34,6 +35,7 @@ impl Slice {
             return NextWork {
                 timers: [None; 2],
                 tick: None,
+                awaits_turn: false,
                 is_replaying: state.is_replaying(),
             };
         }
@@ -55,6 +57,7 @@ impl Slice {
                 by_day.chain(state.scheduled.next_due(Clock::Day)).min(),
             ],
             tick: state.timers.next_due(),
+            awaits_turn: self.awaits_turn(),
             is_replaying: state.is_replaying(),
         }
     }

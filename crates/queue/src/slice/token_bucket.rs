@@ -15,8 +15,19 @@ pub(crate) struct TokenBucket {
 impl TokenBucket {
     /// The whole tokens at the log time `now`.
     pub fn tokens(self, rate: Rate, now: u64) -> u64 {
-        let missing_ticks = self.full_at_tick.saturating_sub(tick(rate, now));
+        let missing_ticks = self.missing_ticks(rate, now);
         u64::from(rate.burst()).saturating_sub(missing_ticks.div_ceil(token_ticks(rate)))
+    }
+
+    /// How far it is from being full.
+    pub fn missing_ticks(self, rate: Rate, now: u64) -> u64 {
+        self.full_at_tick.saturating_sub(tick(rate, now))
+    }
+
+    /// Takes tokens until it lacks at least so many ticks, or is empty.
+    pub fn drain_to(&mut self, rate: Rate, missing_ticks: u64, now: u64) {
+        let full_at_tick = tick(rate, now).saturating_add(missing_ticks.min(burst_ticks(rate)));
+        self.full_at_tick = self.full_at_tick.max(full_at_tick);
     }
 
     /// Takes tokens that the bucket has.
@@ -27,7 +38,7 @@ impl TokenBucket {
 
     /// The bucket for another rate that has the same tokens at `now`, including a part of one. `None` if either is full.
     pub fn converted(self, from: Rate, to: Rate, now: u64) -> Option<Self> {
-        let missing_before = self.full_at_tick.saturating_sub(tick(from, now));
+        let missing_before = self.missing_ticks(from, now);
         let filled_before = burst_ticks(from).saturating_sub(missing_before);
         // The product is below 2^63.
         let filled = filled_before * u64::from(to.seconds()) / u64::from(from.seconds());

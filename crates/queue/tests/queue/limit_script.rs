@@ -1,6 +1,6 @@
 //! Scripts for queues with caps, rates and deduplication windows, which come and go among all other options.
 
-use hikyaku_queue::{ExtensionTag, Extensions, QueueOptions};
+use hikyaku_queue::{ExtensionTag, Extensions, LimitUsage, QueueOptions, TurnCommand};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::{Index, select};
@@ -39,8 +39,53 @@ pub fn initial_limits() -> impl Strategy<Value = Vec<Extensions>> {
         })
 }
 
+/// Commands about the turn, and what else the rules of exact limits and complete redrives have changed.
+fn exact_step() -> impl Strategy<Value = Step> {
+    let groups = |amounts: std::ops::Range<u64>| {
+        vec(
+            (0..3_u8, amounts)
+                .prop_map(|(group, amount)| (format!("group {group}").into(), amount)),
+            0..3,
+        )
+    };
+    let usage = (
+        0..3_u32,
+        select(vec![0, 0, 500, 40_000]),
+        groups(1..3),
+        groups(1..50_000),
+    );
+    let usage =
+        usage.prop_map(
+            |(slots, missing_ticks, group_slots, group_missing_ticks)| LimitUsage {
+                slots,
+                missing_ticks,
+                group_slots,
+                group_missing_ticks,
+            },
+        );
+    let grant = (
+        prop::bool::weighted(0.05),
+        prop::bool::weighted(0.9),
+        prop::option::weighted(0.9, 1..4_u64),
+        usage,
+    );
+    let settings = vec![
+        Setting::Purge,
+        Setting::Retention(MINUTE),
+        Setting::Guest,
+        Setting::Move(None),
+        Setting::DeleteSource,
+    ];
+    prop_oneof![
+    8 => grant.prop_map(|(is_stale, is_first, number, usage)| Step::Turn(TurnCommand::Grant { fence: is_stale.into(), is_first, number, usage })),
+    2 => (0..3_u64).prop_map(|buckets_from| Step::Turn(TurnCommand::Revoke { buckets_from, after: None })),
+    3 => select(settings).prop_map(Step::Configure),
+    2 => Just(Step::MoveBack(2)),
+    ]
+}
+
 /// Entries, each with a step of the time of day in ms.
-pub fn limit_scripts() -> impl Strategy<Value = Vec<(i64, Entry)>> {
+pub fn limit_scripts(is_exact: bool) -> impl Strategy<Value = Vec<(i64, Entry)>> {
     let limit = (select(&LIMITS[..]), prop::option::weighted(0.7, 0..3_usize));
     let setting = limit
         .prop_map(|((tag, values), choice)| Setting::QueueOption(tag, choice.map(|at| values[at])));
@@ -64,5 +109,9 @@ pub fn limit_scripts() -> impl Strategy<Value = Vec<(i64, Entry)>> {
         6 => select(vec![4 * SECOND, 20 * SECOND, 30 * SECOND]),
         1 => select(vec![2 * MINUTE, 11 * MINUTE]),
     ];
+    let step = match is_exact {
+        true => prop_oneof![4 => step, 1 => exact_step()].boxed(),
+        false => step.boxed(),
+    };
     scripts_of(step, advance)
 }

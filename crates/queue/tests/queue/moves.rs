@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 
 use hikyaku_queue::{
-    Delivery, Descriptor, MoveObstacle, MoveOrder, MoveTaskId, Operation, Partition, PartitionId,
-    QueueId, QueueKind, Redrive, Reply,
+    Delivery, Descriptor, Feature, MoveObstacle, MoveOrder, MoveTaskId, Operation, Partition,
+    PartitionId, QueueId, QueueKind, Redrive, Reply, SendMessage,
 };
 
-use crate::support::{FIFO, HOUR, QUEUE, Queue, SECOND, descriptor};
+use crate::support::{FIFO, HOUR, QUEUE, Queue, SECOND, descriptor, grouped};
 
 const DEAD: QueueId = QueueId(8);
 const TASK: MoveTaskId = MoveTaskId(5);
@@ -192,6 +192,41 @@ fn a_message_that_is_nobodys_dead_letter_goes_only_where_it_is_sent() {
     assert_eq!(pair.move_back(SECOND, 10), blocked);
     pair.order(SECOND, Some(QUEUE));
     assert_eq!(pair.move_back(SECOND, 10), moved(1, 1, true));
+}
+
+#[test]
+fn dead_letters_move_from_behind_any_number_of_messages_without_a_source() {
+    for kind in [QueueKind::Standard, FIFO] {
+        let mut pair = Pair::new(kind);
+        pair.queue
+            .set_level_and_day(0, Feature::CompleteRedrives.level(), 0);
+        pair.turn();
+        let strangers = (0..25_000).map(|number| SendMessage {
+            delay_ms: (kind == QueueKind::Standard).then_some(1),
+            ..grouped("g", &number.to_string())
+        });
+        pair.queue.apply(
+            0,
+            Operation::Send {
+                messages: strangers.collect(),
+            },
+        );
+        pair.turn();
+        pair.queue.send_to(SECOND, "g", "letter");
+        for _ in 0..2 {
+            pair.queue.receive_with(SECOND, 1, Some(0), None);
+        }
+        pair.turn();
+        pair.order(SECOND, None);
+        assert_eq!(pair.move_back(SECOND, 10), moved(0, 0, false));
+        pair.queue.reopen();
+        assert_eq!(pair.move_back(SECOND, 10), moved(1, 1, false));
+        assert_eq!(
+            pair.move_back(SECOND, 10),
+            Reply::MoveBlocked(MoveObstacle::NoSource)
+        );
+        assert_eq!(pair.queue.counts(SECOND), (25_000, 0, 0));
+    }
 }
 
 #[test]

@@ -51,6 +51,12 @@ impl Run {
         let waiting = self.model.queues.iter();
         let waiting = waiting.map(|queue| (queue.descriptor.id, queue.chosen()));
         self.script.waiting = waiting.collect();
+        self.script.fences = self
+            .model
+            .queues
+            .iter()
+            .map(|queue| (queue.descriptor.id, queue.fence()))
+            .collect();
         let commands: Vec<Command> = entry
             .acts
             .iter()
@@ -78,6 +84,7 @@ impl Run {
         let head = match self.level {
             Some(level) => {
                 self.model.obey_later_rules();
+                self.model.level = level;
                 encode_head_with_level(self.now, self.model.day_offset_ms, level, commands)
             }
             None if self.dated && self.index > 5 => {
@@ -168,6 +175,7 @@ impl Run {
                     | Reply::Removed(_)
                     | Reply::Moved(_)
                     | Reply::TimersRun { .. }
+                    | Reply::Granted { .. }
             );
             if took_effect && self.partition.has_candidate(command.queue, self.now) {
                 assert!(woken(command.queue), "effects of {commands:#?}");
@@ -425,9 +433,15 @@ fn play_with_options(
     };
     for (descriptor, options) in run.script.descriptors.iter_mut().zip(options) {
         descriptor.extensions = options;
+        descriptor.set_exact_limits(feature == Feature::ExactLimits);
     }
     for (day_step_ms, entry) in script {
-        run.model.day_offset_ms += day_step_ms;
+        // The model does not know how later levels treat a step back.
+        run.model.day_offset_ms += if feature.level().supports(Feature::ClockSteps) {
+            0.max(*day_step_ms)
+        } else {
+            *day_step_ms
+        };
         run.entry(entry);
     }
 }
@@ -465,7 +479,12 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 40, ..ProptestConfig::default() })]
 
     #[test]
-    fn agrees_with_the_model_about_limits(options in initial_limits(), script in limit_scripts(), one_size: bool) {
+    fn agrees_with_the_model_about_limits(options in initial_limits(), script in limit_scripts(false), one_size: bool) {
         play_with_options(Feature::FlowControl, options, &script, one_size);
+    }
+
+    #[test]
+    fn agrees_with_the_model_about_exact_limits(options in initial_limits(), script in limit_scripts(true), one_size: bool) {
+        play_with_options(Feature::ExactLimits, options, &script, one_size);
     }
 }

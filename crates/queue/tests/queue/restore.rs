@@ -379,7 +379,7 @@ proptest! {
     }
 
     #[test]
-    fn queues_with_limits_come_back(options in initial_limits(), entries in limit_scripts(), steps in steps()) {
+    fn queues_with_limits_come_back(options in initial_limits(), entries in limit_scripts(false), steps in steps()) {
         let mut script = Script::new(false);
         for (descriptor, options) in script.descriptors.iter_mut().zip(options) {
             descriptor.extensions = options;

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use hikyaku_queue::{
     ChosenMessage, Command, DeduplicationScope, Delivery, Descriptor, ExtensionTag, MessageId,
     MessageOptions, MoveOrder, MoveTaskId, Operation, PartitionId, QueueId, QueueKind, QueueState,
-    Redrive, Reply, RequestId, SendMessage, VisibilityChange,
+    Redrive, Reply, RequestId, SendMessage, TurnCommand, VisibilityChange,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -50,6 +50,8 @@ pub enum Step {
     MoveChosen(Vec<Index>),
     Retry(Index),
     RunTimers,
+    /// A grant gets the queue's fence added to its own.
+    Turn(TurnCommand),
 }
 
 #[derive(Debug, Clone)]
@@ -78,6 +80,8 @@ pub enum Setting {
     Move(Option<usize>),
     HaltMove,
     EndMove,
+    /// The move task learns that the first source is deleted.
+    DeleteSource,
     /// The queue is paused, or goes on.
     Pause,
     /// The same of a message group.
@@ -236,6 +240,8 @@ pub struct Script {
     commands: Vec<Command>,
     /// The messages of each queue before the entry.
     pub waiting: BTreeMap<QueueId, Vec<ChosenMessage>>,
+    /// Their fences.
+    pub fences: BTreeMap<QueueId, u64>,
     messages: u64,
     requests: u128,
     tasks: u128,
@@ -269,6 +275,7 @@ impl Script {
             receives: vec![],
             commands: vec![],
             waiting: BTreeMap::new(),
+            fences: BTreeMap::new(),
             messages: 0,
             requests: 0,
             tasks: 0,
@@ -340,6 +347,13 @@ impl Script {
             Step::Housekeep => Operation::Housekeep,
             Step::AskEmpty => Operation::AskEmpty,
             Step::RunTimers => Operation::RunTimers,
+            Step::Turn(turn) => {
+                let mut turn = turn.clone();
+                if let TurnCommand::Grant { fence, .. } = &mut turn {
+                    *fence += self.fences.get(&act.queue)?;
+                }
+                Operation::Turn(turn)
+            }
             Step::MoveBack(max) => {
                 let order = self.descriptor(act).move_order.as_ref();
                 let task = order.map_or(MoveTaskId(0), |order| order.task);
@@ -472,6 +486,13 @@ impl Script {
                 descriptor.extensions.set(*tag, value.map(Vec::from))
             }
             Setting::EndMove => descriptor.move_order = None,
+            Setting::DeleteSource => {
+                if let Some(order) = &mut descriptor.move_order {
+                    order
+                        .sources
+                        .insert("source".to_owned(), MoveOrder::DELETED_SOURCE);
+                }
+            }
             Setting::Pause => descriptor.paused.queue = !descriptor.paused.queue,
             Setting::PauseGroup(group) => {
                 let (group, groups) = (

@@ -105,6 +105,13 @@ impl Queue {
         Self::at_level(Feature::FlowControl.level(), kind, options)
     }
 
+    /// The same with exact limits.
+    pub fn with_exact_limits(kind: QueueKind, options: &[(ExtensionTag, &str)]) -> Self {
+        let mut queue = Self::at_level(Feature::ExactLimits.level(), kind, options);
+        queue.put(0, |descriptor| descriptor.set_exact_limits(true));
+        queue
+    }
+
     fn at_level(level: FormatLevel, kind: QueueKind, options: &[(ExtensionTag, &str)]) -> Self {
         let mut queue = Self::new(descriptor(QUEUE, kind));
         queue.set_level_and_day(0, level, 0);

@@ -45,7 +45,7 @@ pub(crate) async fn list(
             paused: record.descriptor.paused.queue,
             paused_groups: record.descriptor.paused.message_groups.len() as u64,
             restoring_from: record.restoring_from(),
-            complete: numbers.is_complete,
+            complete: numbers.covers(&record.descriptor),
         }
     });
     Ok(page(queues.collect(), size, |queue: &v1::Queue| {

@@ -2,7 +2,8 @@
 
 use hikyaku_metadata::TenantId;
 use hikyaku_queue::{
-    Counts, FormatLevel, Operation, QueueId, QueueKind, Reply, SendMessage, batch_weight,
+    Counts, FormatLevel, Operation, QueueId, QueueKind, Reply, SendMessage, TurnCommand,
+    batch_weight,
 };
 use tokio::time::Instant;
 
@@ -62,6 +63,8 @@ impl LeaderTask {
                 call.answer(Reply::Statistics(page), self.now_ms());
             }
             Operation::ReadReplays => self.admit_read_replays(call),
+            Operation::Turn(TurnCommand::Ask) => self.admit_ask(call),
+            Operation::Turn(TurnCommand::Read) => self.admit_read_turn(call),
             _ if call.forced => self.enqueue(call),
             Operation::Send { .. } | Operation::Deliver(_) => self.admit_send(call),
             Operation::Receive { .. } if call.is_probe() => self.admit_probe(call),
@@ -210,7 +213,10 @@ impl LeaderTask {
                 (Operation::Deliver(deliver), Some(0)) => {
                     let messages = deliver.messages.iter().map(|(_, message)| message);
                     let free = messages.filter(is_free);
-                    free.filter(|message| message.delay_ms.is_none()).count()
+                    free.filter(|message| {
+                        message.delay_ms.is_none() && message.deduplication_id.is_none()
+                    })
+                    .count()
                 }
                 _ => 0,
             }
@@ -344,6 +350,7 @@ impl LeaderTask {
     pub(super) fn park_or_answer(&mut self, call: Call, now_ms: u64) {
         let queue = call.command.queue;
         self.advance_if_behind(queue, now_ms);
+        self.ask_for_turn(queue);
         match call.wait_until {
             Some(until) if !self.is_cancelled(&call) && until > Instant::now() => {
                 let owner = self.owner_of(queue);

@@ -131,6 +131,9 @@ impl LeaderTask {
                 .skipped_copies
                 .fetch_add(effects.skipped, Ordering::Relaxed);
         }
+        for queue in effects.stalled_turns {
+            self.ask_for_turn(queue);
+        }
         for &queue in &effects.receivable {
             if !self.long_polls.has_queue(queue) {
                 continue;

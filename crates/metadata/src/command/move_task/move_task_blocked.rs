@@ -4,9 +4,9 @@ use crate::coded::{fields, variants};
 use crate::record::move_task::{MoveFailure, MoveStatus};
 use crate::record::queue::QueueRecord;
 use crate::state::ClusterState;
-use hikyaku_queue::{MoveObstacle, MoveTaskId, PartitionId, QueueId};
+use hikyaku_queue::{Feature, MoveObstacle, MoveOrder, MoveTaskId, PartitionId, QueueId};
 
-/// Makes the queue of the message a guest in the partition, or fails the task. If the queue is there
+/// Makes the queue of the message a guest in the partition, marks it as a deleted source, or fails the task. If the queue is there
 /// already, the partition only does not know it yet, and nothing changes.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MoveTaskBlocked {
@@ -31,6 +31,12 @@ impl MoveTaskBlocked {
         };
         match self.target(state, record) {
             Ok(target) => self.make_place(state, target),
+            Err(_)
+                if matches!(self.obstacle, MoveObstacle::NoPlace { source: Some(_) })
+                    && state.formats.supports(Feature::CompleteRedrives) =>
+            {
+                self.make_place(state, MoveOrder::DELETED_SOURCE)
+            }
             Err(reason) => {
                 let mut record = record.clone();
                 record.halt_move(MoveStatus::Failing(reason));
@@ -42,7 +48,19 @@ impl MoveTaskBlocked {
     /// The queue that the message has to go to.
     fn target(&self, state: &ClusterState, from: &QueueRecord) -> Result<QueueId, MoveFailure> {
         let target = match &self.obstacle {
-            MoveObstacle::NoSource => return Err(MoveFailure::NoSource),
+            MoveObstacle::NoSource => {
+                let mut sources = from
+                    .descriptor
+                    .move_order
+                    .iter()
+                    .flat_map(|order| order.sources.values());
+                return Err(
+                    match sources.any(|source| *source == MoveOrder::DELETED_SOURCE) {
+                        true => MoveFailure::NonExistentQueue,
+                        false => MoveFailure::NoSource,
+                    },
+                );
+            }
             MoveObstacle::NoPlace { source: Some(name) } => state.queue_by_name(from.tenant, name),
             MoveObstacle::NoPlace { source: None } => {
                 let order = from.descriptor.move_order.as_ref();

@@ -6,7 +6,7 @@ use crate::record::attributes::{AttributeError, Attributes};
 use crate::record::flow_control;
 use crate::record::queue::QueueRecord;
 use crate::state::ClusterState;
-use hikyaku_queue::{QueueId, QueueOptions};
+use hikyaku_queue::{Feature, QueueId, QueueOptions};
 
 /// Sets some attributes of a queue, all or none.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -54,6 +54,8 @@ pub(super) fn set(
     attributes.apply(&mut record.settings, &mut record.descriptor);
     let (options, fifo) = (record.options(), record.is_fifo());
     let fixed_width = match fifo {
+        // Its partitions take turns.
+        true if state.formats.supports(Feature::ExactLimits) => 0,
         true => record.descriptor.spread.len(),
         false => record.settings.spread_width as usize,
     };
@@ -61,7 +63,8 @@ pub(super) fn set(
     if let Some(asked) = attributes.spread_width {
         let width = first_width(record.descriptor.kind, asked);
         state.resize_spread(&mut record.descriptor, width);
-    } else if record.descriptor.spread.len() > 1
+    } else if !fifo
+        && record.descriptor.spread.len() > 1
         && flow_control::needs_one_partition(&options, fifo)
     {
         state.resize_spread(&mut record.descriptor, 1);

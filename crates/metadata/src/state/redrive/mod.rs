@@ -56,6 +56,12 @@ impl ClusterState {
         record.descriptor.kind = self.kind(record);
         let is_held = self.has_closed_fifo_target(record);
         record.descriptor.set_held_source(is_held);
+        let is_exact = self.has_exact_limits(record);
+        record.descriptor.set_exact_limits(is_exact);
+    }
+
+    fn has_exact_limits(&self, record: &QueueRecord) -> bool {
+        self.formats.supports(Feature::ExactLimits) && record.options().limits.is_any()
     }
 
     /// Whether its dead letters would overtake those that a restore has yet to add.
@@ -161,6 +167,7 @@ impl ClusterState {
         let is_current = self.missing_guests(record).next().is_none()
             && self.redrive(record) == record.descriptor.redrive
             && self.has_closed_fifo_target(record) == record.descriptor.is_held_source()
+            && self.has_exact_limits(record) == record.descriptor.has_exact_limits()
             && self.kind(record) == record.descriptor.kind;
         (!is_current).then_some(record)
     }

@@ -43,7 +43,7 @@ impl FairGroups {
         reader: &mut Reader<'_>,
         tracked: &mut TrackedMessages,
     ) -> Result<Self, DecodeError> {
-        let mut fair = Self::new(tracked.in_flight(), 0);
+        let mut fair = Self::new(tracked.in_flight(), tracked.advanced_to());
         fair.processing = Processing::read(reader)?;
         for _ in 0..reader.length("fair groups")? {
             let key = reader.text("fair group")?;
@@ -98,6 +98,7 @@ impl FairGroups {
         for (_, slot) in self.by_key.iter() {
             self.check_group(*slot, tracked)?;
         }
+        self.check_round_robin()?;
         self.check_orders()
     }
 

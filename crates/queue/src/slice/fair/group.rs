@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use super::round_robin::Place;
 use crate::ids::PackedName;
 use crate::messages::untouched::UntouchedMessages;
 
@@ -36,6 +37,10 @@ pub(super) struct Group {
     pub processing: Processing,
     /// The keys under which the group is in the orders of [`super::FairGroups`].
     pub index_keys: IndexKeys,
+    /// Slots under its cap that none of its messages here occupies.
+    pub occupied: u32,
+    /// Valid only while the groups take turns.
+    pub place: Option<Place>,
 }
 
 /// The keys of a group in the orders by which groups are found.
@@ -77,6 +82,8 @@ impl Group {
             noisy_since: None,
             processing: Processing::from(now),
             index_keys: IndexKeys::default(),
+            occupied: 0,
+            place: None,
         }
     }
 

@@ -4,6 +4,7 @@
 //! group. The state ahead of the last advance therefore follows from the deadlines that have passed since.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 
 use super::FairGroups;
 use crate::limits::Limit;
@@ -63,6 +64,34 @@ impl FairGroups {
         self.throttled.set(slot, until);
     }
 
+    /// Sets when a group, if it has messages, has a token again.
+    pub fn throttle(&mut self, key: &str, until: Option<u64>) {
+        if let Some(slot) = self.find_slot(key) {
+            self.throttled.set(slot, until);
+            self.reindex(slot);
+        }
+    }
+
+    /// Sets the slots of a group, if it has messages, that none of these occupies.
+    pub fn set_occupied(&mut self, key: &str, slots: u64) {
+        if let Some(slot) = self.find_slot(key) {
+            self.preset_occupied(slot, slots);
+            self.reindex(slot);
+        }
+    }
+
+    /// The same for a group that is about to get a message.
+    pub fn preset_occupied(&mut self, slot: u32, slots: u64) {
+        self.group_mut(slot).occupied = u32::try_from(slots).unwrap_or(u32::MAX);
+    }
+
+    /// The messages in flight of each group, from one on.
+    pub fn in_flight_from(&self, key: &Arc<str>) -> impl Iterator<Item = (&Arc<str>, u64)> {
+        self.by_key
+            .range_from(key)
+            .map(|(key, slot)| (key, self.group(*slot).in_flight))
+    }
+
     pub(super) fn release_throttled(&mut self, now: u64) {
         let due: Vec<(u64, u32)> = self.throttled.due(now).collect();
         for (_, slot) in due {
@@ -78,7 +107,8 @@ impl FairGroups {
         }
         let group = self.group(slot);
         let has_token = self.throttled.until(slot).is_none();
-        let room = self.room(group.in_flight + u64::from(group.taken_visible), has_token);
+        let slots = group.in_flight + u64::from(group.taken_visible) + u64::from(group.occupied);
+        let room = self.room(slots, has_token);
         (room == 0, group.visible().saturating_sub(room))
     }
 
@@ -130,7 +160,7 @@ impl<'a> GroupsAt<'a> {
         if self
             .fair
             .cap
-            .is_some_and(|cap| self.in_flight(slot) >= u64::from(cap))
+            .is_some_and(|cap| self.slots(slot) >= u64::from(cap))
         {
             return Some(Limit::MaxInFlightPerGroup);
         }
@@ -171,12 +201,16 @@ impl<'a> GroupsAt<'a> {
         self.fair.group(slot).in_flight - self.released(slot).timed_out
     }
 
+    fn slots(&self, slot: u32) -> u64 {
+        self.in_flight(slot) + u64::from(self.fair.group(slot).occupied)
+    }
+
     fn visible(&self, slot: u32) -> u64 {
         self.fair.group(slot).visible() + self.released(slot).all
     }
 
     fn room(&self, slot: u32) -> u64 {
         let has_token = self.fair.throttled.has_token(slot, self.now);
-        self.fair.room(self.in_flight(slot), has_token)
+        self.fair.room(self.slots(slot), has_token)
     }
 }

@@ -5,7 +5,7 @@
 //! than a tenth of all messages in flight, from 30 messages on, or more than a tenth of the recent
 //! processing time. Receives hand out messages of quiet groups first, the oldest one next, and then
 //! those of the noisy group with the fewest messages in flight. Nothing is dropped, and there is
-//! no order within a group. Only the limits in `held.rs` keep a group from delivering.
+//! no order within a group. Only the limits in `held.rs` keep a group from delivering, and with them `round_robin.rs` decides the order.
 //!
 //! A group can become noisy when one of its messages is handed out. It is quiet again when a receive
 //! of the queue finds that it no longer takes too much, when all its messages are in flight, or five
@@ -27,6 +27,7 @@ mod group;
 mod held;
 mod noise;
 mod orders;
+mod round_robin;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -41,6 +42,7 @@ use crate::slice::throttled::ThrottledGroups;
 use group::{Due, GROUP_BYTES, Group, Processing};
 
 pub(crate) use noise::NoisyCounts;
+use round_robin::RoundRobin;
 
 /// The most message groups that a slice without limits knows: 5 MB at some 500 bytes each.
 pub(crate) const GROUPS_MAX: usize = 10_000;
@@ -96,6 +98,9 @@ pub(crate) struct FairGroups {
     pub throttled: ThrottledGroups,
     /// The sum of [`Group::held`].
     held_messages: u64,
+    round_robin: Option<RoundRobin>,
+    /// Log time of the last advance.
+    advanced_to: u64,
 }
 
 /// The next messages that a receive can hand out: an untouched one, and one that is visible again.
@@ -149,6 +154,8 @@ impl FairGroups {
             burst: None,
             throttled: ThrottledGroups::default(),
             held_messages: 0,
+            round_robin: None,
+            advanced_to: now,
         }
     }
 
@@ -327,17 +334,19 @@ impl FairGroups {
             .noisy
             .iter()
             .filter(|(.., slot)| !self.group(*slot).index_keys.is_held);
-        let candidates = free.map(|(.., slot)| {
-            let index_keys = self.group(*slot).index_keys;
-            Candidates {
-                untouched: index_keys.untouched.map(|name| (name, Some(*slot))),
-                tracked: index_keys
-                    .tracked
-                    .filter(|(visible_at, _)| *visible_at <= now),
-            }
-        });
+        let candidates = free.map(|(.., slot)| self.candidates_of(*slot, now));
         let mut candidates = candidates.filter(|candidates| !candidates.is_empty());
         candidates.next().unwrap_or_default()
+    }
+
+    fn candidates_of(&self, slot: u32, now: u64) -> Candidates {
+        let index_keys = self.group(slot).index_keys;
+        Candidates {
+            untouched: index_keys.untouched.map(|name| (name, Some(slot))),
+            tracked: index_keys
+                .tracked
+                .filter(|(visible_at, _)| *visible_at <= now),
+        }
     }
 
     /// Removes a visible tracked message from its group's order, to be handed out.
@@ -361,6 +370,7 @@ impl FairGroups {
             self.mark_if_noisy(slot, now);
             self.reindex(slot);
         }
+        self.end_turn(tracked.fair_group(), now);
     }
 
     /// Adds a message that was handed out to its group's order.
@@ -420,6 +430,7 @@ impl FairGroups {
 
     /// Lets time pass up to `now`. To be called before the tracked messages advance.
     pub fn advance_to(&mut self, tracked: &TrackedMessages, now: u64) {
+        self.advanced_to = now;
         let mut passed: Vec<(u64, PackedName)> = tracked.released(now).collect();
         passed.sort_unstable();
         for (at, name) in passed {

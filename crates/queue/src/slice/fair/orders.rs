@@ -42,6 +42,7 @@ impl FairGroups {
         let held_before = std::mem::replace(&mut group.held, held);
         self.held_messages = self.held_messages + held - held_before;
         self.move_in_orders(slot, before, index_keys);
+        self.update_place(slot, None);
         if self.group(slot).messages() == 0 {
             self.forget(slot);
         }

@@ -87,6 +87,36 @@ impl Fifo {
         }
     }
 
+    /// The slots of the groups by their oldest message, from one on.
+    pub fn heads_from(&self, head: PackedName) -> impl Iterator<Item = (PackedName, u32)> {
+        self.oldest.range_from(head)
+    }
+
+    /// A group's key, and its messages after a name, each with whether it is visible by itself.
+    pub fn group_after(
+        &self,
+        slot: u32,
+        after: PackedName,
+        now: u64,
+    ) -> (&Arc<str>, impl Iterator<Item = (PackedName, bool)>) {
+        let group = self.group(slot);
+        let received = group
+            .received
+            .range(group.received.partition_point(|name| *name <= after)..);
+        let received = received.map(move |name| {
+            (
+                *name,
+                self.tracked
+                    .get(*name)
+                    .is_some_and(|tracked| tracked.visible_at <= now),
+            )
+        });
+        let untouched = group.untouched.names_after(after);
+        let untouched = untouched
+            .map(move |(name, sent_at)| (name, sent_at.saturating_add(self.delay_ms) <= now));
+        (&group.key, received.chain(untouched))
+    }
+
     /// Whether a group has something to hand out at `now`, given a token.
     pub(super) fn is_ready(&self, slot: u32, now: u64) -> bool {
         self.head_visible_at(slot).is_some_and(|at| at <= now) && !self.is_paused(slot)

@@ -40,6 +40,7 @@ use crate::shared::{HashIndex, SharedDeque};
 use crate::slice::dead_lettering::{CarriedOptions, RemovedMessage};
 use crate::slice::deduplication::Deduplication;
 use crate::slice::group_rates::GroupRates;
+use crate::slice::occupied::Lease;
 use crate::slice::receive_attempts::Attempts;
 use crate::slice::throttled::ThrottledGroups;
 use group::{GROUP_BYTES, Group};
@@ -157,31 +158,16 @@ impl Fifo {
         let mut names = Vec::new();
         let heads = self.oldest.iter();
         for (_, slot) in heads.take_while(|(head, _)| head.index() < before) {
-            let movable = self.group_visible(slot, now);
-            let movable = movable.take_while(|name| name.index() < before);
+            let (_, of_group) = self.group_after(slot, PackedName::BEFORE_ALL, now);
+            let movable = of_group.map_while(|(name, is_visible)| {
+                (is_visible && name.index() < before).then_some(name)
+            });
             names.extend(movable.take(max - names.len()));
             if names.len() == max {
                 break;
             }
         }
         names
-    }
-
-    /// The messages of a group before the first that is not visible, oldest first.
-    fn group_visible(&self, slot: u32, now: u64) -> impl Iterator<Item = PackedName> {
-        let group = self.group(slot);
-        let tracked =
-            |name: &PackedName| self.tracked.get(*name).map_or(u64::MAX, |it| it.visible_at);
-        let received = group
-            .received
-            .iter()
-            .map(move |name| (*name, tracked(name)));
-        let untouched = group.untouched.names();
-        let untouched =
-            untouched.map(|(name, sent_at)| (name, sent_at.saturating_add(self.delay_ms)));
-        let all = received.chain(untouched);
-        all.take_while(move |(_, visible_at)| *visible_at <= now)
-            .map(|(name, _)| name)
     }
 
     /// The oldest message's name.
@@ -275,10 +261,16 @@ impl Fifo {
 
     /// Counts passed deadlines, drops messages sent at or before `horizon`, at most `budget`, and
     /// gives turns to the groups that became ready, in the order in which they did.
-    pub fn advance_to(&mut self, now: u64, horizon: Option<u64>, budget: &mut usize) {
+    pub fn advance_to(
+        &mut self,
+        now: u64,
+        horizon: Option<u64>,
+        budget: &mut usize,
+        leases: &mut Vec<(PackedName, Lease)>,
+    ) {
         let mut ready = self.passed_deadlines(now, horizon);
         if let Some(horizon) = horizon {
-            self.drop_expired(now, horizon, budget);
+            self.drop_expired(now, horizon, budget, leases);
         }
         if self.group_rates.is_some() {
             ready.extend(self.passed_tokens(now));
@@ -319,13 +311,19 @@ impl Fifo {
         passed
     }
 
-    fn drop_expired(&mut self, now: u64, horizon: u64, budget: &mut usize) {
+    fn drop_expired(
+        &mut self,
+        now: u64,
+        horizon: u64,
+        budget: &mut usize,
+        leases: &mut Vec<(PackedName, Lease)>,
+    ) {
         while *budget > 0
             && let Some((_, slot)) = self.oldest.first()
             && self.head_sent_at(slot) <= horizon
         {
             while *budget > 0 && self.head_sent_at(slot) <= horizon {
-                self.drop_head(slot);
+                leases.extend(self.drop_head(slot, now));
                 *budget -= 1;
             }
             self.reindex(slot, now, false);
@@ -347,13 +345,14 @@ impl Fifo {
     }
 
     /// Drops a group's oldest message, or its oldest range if none was received.
-    fn drop_head(&mut self, slot: u32) {
+    /// Returns its lease if it is in flight.
+    fn drop_head(&mut self, slot: u32, now: u64) -> Option<(PackedName, Lease)> {
         match self.group_mut(slot).received.pop_front() {
             Some(name) => {
-                self.tracked.remove(name);
                 self.transferred.remove(name);
                 self.sizes.take(name);
                 self.expiries.remove(name);
+                Some((name, Lease::of(self.tracked.remove(name)?, None, now)?))
             }
             None => {
                 if let Some(range) = self.group(slot).untouched.front() {
@@ -362,6 +361,7 @@ impl Fifo {
                     self.expiries.remove_range(range);
                 }
                 self.change_untouched(slot, |group| group.untouched.drop_front());
+                None
             }
         }
     }

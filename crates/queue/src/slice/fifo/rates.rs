@@ -45,6 +45,18 @@ impl Fifo {
         }
     }
 
+    /// See [`GroupRates::drain_to`].
+    pub fn drain_bucket(&mut self, key: &Arc<str>, missing_ticks: u64, now: u64) {
+        let Some(rates) = &mut self.group_rates else {
+            return;
+        };
+        let until = rates.drain_to(key, missing_ticks, now);
+        if let Some(slot) = self.find_slot(key) {
+            self.throttled.set(slot, until);
+            self.reindex(slot, now, false);
+        }
+    }
+
     /// The groups that got a token since the last advance: from when each is ready, its oldest message, and its slot.
     pub(super) fn passed_tokens(&self, now: u64) -> impl Iterator<Item = (u64, PackedName, u32)> {
         self.throttled.due(now).map(|(token_at, slot)| {

@@ -1,6 +1,9 @@
 //! The limits of a standard queue's message groups. They outlast the groups, which `fair/held.rs` applies them to.
 
+use std::sync::Arc;
+
 use super::Standard;
+use crate::codec::{DecodeError, Reader};
 use crate::limits::{LIMITED_GROUPS_MAX, Limit};
 use crate::messages::tracked::TrackedMessage;
 use crate::slice::fair::FairGroups;
@@ -14,6 +17,47 @@ impl Standard {
         }
         self.group_cap = cap;
         self.group_rates = rates.map(Box::new);
+    }
+
+    /// Sets how many slots of a group are occupied by something other than its messages here.
+    pub fn set_occupied(&mut self, key: &Arc<str>, slots: u64) {
+        match slots {
+            0 => self.occupied.remove(key),
+            _ => self.occupied.insert(Arc::clone(key), slots),
+        };
+        if let Some(fair) = &mut self.fair {
+            fair.set_occupied(key, slots);
+        }
+    }
+
+    pub fn clear_occupied(&mut self) {
+        for (key, _) in std::mem::take(&mut self.occupied).iter() {
+            self.set_occupied(key, 0);
+        }
+    }
+
+    /// See [`GroupRates::drain_to`].
+    pub fn drain_bucket(&mut self, key: &Arc<str>, missing_ticks: u64, now: u64) {
+        let Some(rates) = &mut self.group_rates else {
+            return;
+        };
+        let until = rates.drain_to(key, missing_ticks, now);
+        if let Some(fair) = &mut self.fair {
+            fair.throttle(key, until);
+        }
+    }
+
+    pub fn set_round_robin(&mut self, is_on: bool) {
+        self.is_round_robin = is_on;
+        if let Some(fair) = &mut self.fair {
+            fair.set_round_robin(is_on);
+        }
+    }
+
+    pub fn read_round_robin(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+        self.fair
+            .as_mut()
+            .map_or(Ok(()), |fair| fair.read_round_robin(reader))
     }
 
     /// The message groups, if there are any and they have a limit.

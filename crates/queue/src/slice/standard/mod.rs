@@ -30,9 +30,11 @@ use crate::messages::tracked::{STAMP_MS, TRACKED_BYTES, TrackedMessage, TrackedM
 use crate::messages::transferred::{Transferred, TransferredMessages};
 use crate::messages::untouched::{NAME_RANGE_BYTES, NameRange, UntouchedMessages};
 use crate::options::Priority;
+use crate::shared::SharedMap;
 use crate::slice::dead_lettering::{CarriedOptions, DeadLettering, RemovedMessage};
 use crate::slice::fair::{Candidates, FairGroups, NoisyCounts};
 use crate::slice::group_rates::GroupRates;
+use crate::slice::occupied::Lease;
 
 /// Memory of a transferred message's entry in the order by age, which is 7/8 full.
 const TRANSFERRED_AGE_BYTES: usize = 16 * 8 / 7;
@@ -56,6 +58,10 @@ pub(crate) struct Standard {
     /// The most messages in flight of each group.
     group_cap: Option<u32>,
     pub group_rates: Option<Box<GroupRates>>,
+    /// The slots of groups that no message here occupies.
+    occupied: SharedMap<Arc<str>, u64>,
+    /// Whether the groups take turns.
+    is_round_robin: bool,
 }
 
 impl Standard {
@@ -101,9 +107,14 @@ impl Standard {
         let fair = self.fair.get_or_insert_with(|| {
             let mut fair = Box::new(FairGroups::new(self.tracked.in_flight(), now));
             fair.set_limits(self.group_cap, rates, now);
+            fair.set_round_robin(self.is_round_robin);
             fair
         });
-        fair.slot(key, was_limited, rates, now)
+        let slot = fair.slot(key, was_limited, rates, now)?;
+        if let Some(occupied) = self.occupied.get(key) {
+            fair.preset_occupied(slot, *occupied);
+        }
+        Some(slot)
     }
 
     /// Adds a dead letter that was removed from another queue at `now`.
@@ -353,6 +364,9 @@ impl Standard {
             tracked: self.tracked.first_visible(now),
         };
         let Some(fair) = &self.fair else { return own };
+        if let Some(next) = fair.round_robin_candidates(own, now) {
+            return next;
+        }
         let quiet = own.or_older(fair.quiet_candidates(now));
         match quiet.is_empty() {
             true => fair.noisy_candidates(now),
@@ -428,17 +442,29 @@ impl Standard {
     }
 
     /// Counts passed deadlines and drops messages sent at or before `horizon`, at most `budget`.
-    pub fn advance_to(&mut self, now: u64, horizon: Option<u64>, budget: &mut usize) {
+    pub fn advance_to(
+        &mut self,
+        now: u64,
+        horizon: Option<u64>,
+        budget: &mut usize,
+        leases: &mut Vec<(PackedName, Lease)>,
+    ) {
         if let Some(fair) = &mut self.fair {
             fair.advance_to(&self.tracked, now);
         }
         self.tracked.advance_to(now);
         if let Some(horizon) = horizon {
-            self.drop_expired(now, horizon, budget);
+            self.drop_expired(now, horizon, budget, leases);
         }
     }
 
-    fn drop_expired(&mut self, now: u64, horizon: u64, budget: &mut usize) {
+    fn drop_expired(
+        &mut self,
+        now: u64,
+        horizon: u64,
+        budget: &mut usize,
+        leases: &mut Vec<(PackedName, Lease)>,
+    ) {
         while *budget > 0
             && let Some(range) = self.untouched.front()
             && range.sent_at() <= horizon
@@ -461,14 +487,14 @@ impl Standard {
             && let Some((name, tracked)) = self.tracked.oldest()
             && tracked.sent_at <= horizon
         {
-            self.remove(name, now);
+            leases.extend(self.drop_tracked(name, now));
             *budget -= 1;
         }
         while *budget > 0
             && let Some(((stamp, name), ())) = self.transferred_by_age.first()
             && stamp <= horizon
         {
-            self.remove(name, now);
+            leases.extend(self.drop_tracked(name, now));
             *budget -= 1;
         }
     }

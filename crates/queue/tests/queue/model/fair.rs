@@ -83,6 +83,7 @@ impl Queue {
     pub(super) fn watch(&mut self, now: u64) {
         if !self.is_fifo() {
             (0..PRIORITIES).for_each(|priority| self.watch_in(priority, now));
+            self.watch_round_robin(now);
         }
     }
 
@@ -181,6 +182,9 @@ impl Queue {
             .into_iter()
             .filter(|it| it.own_time.unwrap_or(0) <= now);
         let visible: Vec<&Message> = visible.collect();
+        if let Some(next) = self.next_in_round(priority, &visible, now) {
+            return next;
+        }
         let noisy = self.noisy_groups(priority, now);
         let is_quiet = |message: &&&Message| !noisy.contains(&message.message_group.as_str());
         let quiet: Vec<&Message> = visible.iter().filter(is_quiet).copied().collect();

@@ -32,6 +32,10 @@ impl Bucket {
         u64::from(self.rate.burst()) - self.spent.saturating_sub(refilled)
     }
 
+    pub fn missing_parts(&self, now: u64) -> u64 {
+        (self.spent * self.period_ms()).saturating_sub(self.refilled_parts(now))
+    }
+
     pub fn is_full(&self, now: u64) -> bool {
         self.tokens(now) == u64::from(self.rate.burst())
     }
@@ -97,11 +101,14 @@ impl Queue {
             (is_taken || self.is_in_flight(message, now))
                 && (group.is_none() || message.limited_group() == group)
         });
-        (cap as usize).saturating_sub(occupied.count())
+        (cap as usize).saturating_sub(occupied.count() + self.occupied(group))
     }
 
     pub(super) fn allowance(&self, group: Option<&str>, now: u64, taken: &[Delivery]) -> usize {
-        self.slots(group, now, taken).min(self.tokens(group, now))
+        match group.is_none() && self.lacks_turn() {
+            true => 0,
+            false => self.slots(group, now, taken).min(self.tokens(group, now)),
+        }
     }
 
     /// The groups of a standard queue that are at a limit.
@@ -126,6 +133,31 @@ impl Queue {
                 spent: 1,
                 parts: 0,
             }),
+        }
+    }
+
+    /// Lets a bucket lack at least so many parts.
+    pub(super) fn drain_bucket(&mut self, group: Option<&str>, missing_parts: u64, now: u64) {
+        let Some(rate) = rate_of(self.options().limits, group) else {
+            return;
+        };
+        let period_ms = u64::from(rate.seconds()) * SECOND;
+        let missing_parts = missing_parts.min(u64::from(rate.burst()) * period_ms);
+        if missing_parts
+            > self
+                .bucket(group)
+                .map_or(0, |bucket| bucket.missing_parts(now))
+        {
+            self.buckets
+                .retain(|bucket| bucket.group.as_deref() != group);
+            let spent = missing_parts.div_ceil(period_ms);
+            self.buckets.push(Bucket {
+                group: group.map(str::to_owned),
+                rate,
+                since: now,
+                spent,
+                parts: spent * period_ms - missing_parts,
+            });
         }
     }
 
@@ -215,6 +247,7 @@ impl Queue {
                 in_flight: in_flight.len() as u64,
                 held_by: rooms
                     .into_iter()
+                    .take(if self.lacks_turn() { 2 } else { 4 })
                     .find_map(|(limit, room)| (room == 0).then_some(limit)),
             }
         };
@@ -239,13 +272,14 @@ impl Queue {
             && self.allowance(None, now, &[]) > 0
     }
 
-    /// Whether retention or a backoff may hide a message by `now`, which a leader learns only from the next entry.
+    /// Whether retention or a backoff may hide a message by `now`, or a lease end, which a leader learns only from the next entry.
     pub fn may_hide_by(&self, now: u64) -> bool {
         let has_backoff = self.options().backoff.is_some();
-        self.messages.iter().any(|message| {
-            let times_out =
-                self.is_in_flight(message, self.passed_to) && !self.is_in_flight(message, now);
-            self.is_expired(message, now) || (has_backoff && times_out)
-        })
+        self.exact.leases.iter().any(|lease| lease.deadline <= now)
+            || self.messages.iter().any(|message| {
+                let times_out =
+                    self.is_in_flight(message, self.passed_to) && !self.is_in_flight(message, now);
+                self.is_expired(message, now) || (has_backoff && times_out)
+            })
     }
 }

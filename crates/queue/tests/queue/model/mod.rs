@@ -1,6 +1,7 @@
 //! The machine again, as plainly as it can be said: vectors and linear searches, no counters, no
 //! indexes, nothing kept that can be found by looking.
 
+mod exact;
 mod fair;
 mod flights;
 mod history;
@@ -13,8 +14,8 @@ mod time;
 mod topics;
 
 use hikyaku_queue::{
-    Command, Delivery, Descriptor, MessageId, MoveTaskId, Name, Operation, PartitionId, QueueId,
-    QueueState, Rate, ReplayOrder, Reply, RequestId,
+    Command, Delivery, Descriptor, FormatLevel, MessageId, MoveTaskId, Name, Operation,
+    PartitionId, QueueId, QueueState, Rate, ReplayOrder, Reply, RequestId,
 };
 
 use flights::{Fair, MINUTE};
@@ -170,6 +171,9 @@ pub struct Queue {
     removed: Vec<Name>,
     /// The move task, the entry that brought it, and how many messages it moved.
     moving: Option<(MoveTaskId, u64, u64)>,
+    exact: exact::Exact,
+    /// Of the model.
+    level: FormatLevel,
 }
 
 #[derive(Debug)]
@@ -191,6 +195,8 @@ pub struct Model {
     taken: Vec<((QueueId, PartitionId), u64)>,
     /// Queues at which messages arrived with the last entry.
     pub arrived: Vec<QueueId>,
+    /// The level of the next entry.
+    pub level: FormatLevel,
 }
 
 #[derive(Debug, Clone)]
@@ -224,6 +230,7 @@ impl Model {
             arriving: vec![],
             taken: vec![],
             arrived: vec![],
+            level: FormatLevel::FIRST,
         }
     }
 
@@ -245,6 +252,7 @@ impl Model {
         let found = self.queues.iter_mut().find(|it| it.descriptor.id == id);
         let queue = found.expect("the queue was looked for");
         queue.day_offset_ms = self.day_offset_ms;
+        queue.level = self.level;
         queue
     }
 
@@ -344,6 +352,15 @@ impl Model {
             Operation::Replay(step) => return self.queue_mut(command.queue).replay(now, step),
             // Progress depends on outboxes, which the model does not have.
             Operation::ReadReplays => return Reply::Replays(vec![]),
+            Operation::Turn(_) if have != Some(command.descriptor_version) => {
+                return Reply::Outdated;
+            }
+            Operation::Turn(turn) => {
+                let queue = self.queue_mut(command.queue);
+                queue.pass_time(now);
+                queue.used_at = now;
+                return queue.pass_turn(turn, name.index, now);
+            }
             _ => (),
         }
         if let Operation::MoveBack { task, max } = command.operation {
@@ -477,6 +494,7 @@ impl Model {
                     queue.take(newer.clone(), now);
                     queue.take_order(index);
                     queue.follow_options();
+                    queue.reset_turn(index);
                     queue.follow_limits(now);
                 }
             }
@@ -490,6 +508,7 @@ impl Model {
             let mut queue = Queue::new(self.partition, self.later, newer.clone(), now);
             queue.take_order(index);
             queue.follow_options();
+            queue.reset_turn(index);
             self.queues.push(queue);
         }
         Reply::DescriptorPut

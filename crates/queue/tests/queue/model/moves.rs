@@ -1,6 +1,8 @@
 //! The model's move tasks.
 
-use hikyaku_queue::{ChosenMessage, MoveObstacle, MoveTaskId, Name, QueueId, Reply};
+use hikyaku_queue::{
+    ChosenMessage, Feature, MoveObstacle, MoveOrder, MoveTaskId, Name, QueueId, Reply,
+};
 
 use super::{Arriving, Cause, Letter, Message, Model, Queue};
 
@@ -18,7 +20,28 @@ impl Model {
         if known != task {
             return Reply::NoMoveTask;
         }
-        let mut movable = queue.movable(now, before);
+        let skips = !order.halted
+            && order.destination.is_none()
+            && queue.level.supports(Feature::CompleteRedrives);
+        let stays = |name| {
+            skips
+                && queue.source(name).is_none_or(|source| {
+                    order.sources.get(&source) == Some(&MoveOrder::DELETED_SOURCE)
+                })
+        };
+        let older: Vec<Name> = queue
+            .messages
+            .iter()
+            .map(|message| message.name)
+            .filter(|name| name.index < before)
+            .collect();
+        if max > 0 && !older.is_empty() && older.into_iter().all(stays) {
+            return Reply::MoveBlocked(MoveObstacle::NoSource);
+        }
+        let mut movable = queue.movable(now, before, stays);
+        if skips && !queue.is_fifo() {
+            movable.sort_by_key(|name| std::cmp::Reverse(queue.message(*name).unwrap().priority));
+        }
         movable.truncate(if order.halted { 0 } else { max.min(100) });
         let mut moved = 0;
         for name in movable {
@@ -127,7 +150,7 @@ impl Queue {
 
     /// The messages named before the entry that could be handed out, oldest first; on FIFO, group after
     /// group.
-    pub(super) fn movable(&self, now: u64, before: u64) -> Vec<Name> {
+    pub(super) fn movable(&self, now: u64, before: u64, stays: impl Fn(Name) -> bool) -> Vec<Name> {
         let mut messages: Vec<&Message> = self.messages.iter().collect();
         messages.sort_by_key(|message| message.name);
         let mut groups: Vec<&str> = vec![];
@@ -136,6 +159,7 @@ impl Queue {
                 groups.push(&message.message_group);
             }
         }
+        messages.retain(|message| !stays(message.name));
         let visible = |message: &&&Message| self.visible_at(message) <= now;
         let older = |message: &&Message| message.name.index < before;
         if !self.is_fifo() {

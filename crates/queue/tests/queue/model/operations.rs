@@ -1,7 +1,7 @@
 //! The model's operations on a queue.
 
 use hikyaku_queue::{
-    ChangeVisibilityError, ChosenMessage, DeduplicationScope, DeleteError, Delivery, Name,
+    ChangeVisibilityError, ChosenMessage, DeduplicationScope, DeleteError, Delivery, Feature, Name,
     Operation, Origin, QueueKind, ReceiptHandle, Reply, SendError, SendMessage, Sent,
     VisibilityChange,
 };
@@ -20,15 +20,15 @@ impl Queue {
             }
             Operation::Send { messages } => {
                 let named = (first.ordinal..).zip(messages);
+                let keeps_order = self.is_fifo() && self.level.supports(Feature::ExactLimits);
+                let mut failed_groups = vec![];
                 let sent = named.map(|(ordinal, message)| {
-                    self.send(
-                        now,
-                        Name {
-                            index: first.index,
-                            ordinal,
-                        },
-                        message,
-                    )
+                    let group = message.message_group.as_ref().filter(|_| keeps_order);
+                    if group.is_some_and(|group| failed_groups.contains(&group)) {
+                        return Err(SendError::EarlierMessageFailed);
+                    }
+                    self.send(now, Name { ordinal, ..first }, message)
+                        .inspect_err(|_| failed_groups.extend(group))
                 });
                 Reply::Sent(sent.collect())
             }
@@ -125,6 +125,7 @@ impl Queue {
         } else {
             self.hear_of(message.priority, &group, now);
             self.messages.push(message);
+            self.watch_round_robin(now);
         }
     }
 
@@ -287,6 +288,17 @@ impl Queue {
                 deliveries.push(self.hand_out(now, next, until));
                 self.watch(now);
                 self.judge(priority, now, next);
+                let group = self
+                    .message(next)
+                    .unwrap()
+                    .limited_group()
+                    .map(str::to_owned);
+                if priority == super::DEFAULT_PRIORITY {
+                    self.exact
+                        .waiting
+                        .entry(group)
+                        .and_modify(|since| *since = now);
+                }
             }
         }
         deliveries
@@ -434,6 +446,7 @@ impl Queue {
         }
         let is_fifo = self.is_fifo();
         let Some(message) = self.message(handle.name) else {
+            self.change_lease(handle, now, now);
             return Ok(());
         };
         let holds = message.number == handle.receive_number && message.own_time > Some(now);
@@ -452,6 +465,11 @@ impl Queue {
             return Err(ChangeVisibilityError::ForeignHandle);
         }
         let is_fifo = self.is_fifo();
+        let is_too_long =
+            change.timeout_ms > 0 && now + change.timeout_ms > handle.received_at + 12 * HOUR;
+        if !is_too_long && self.change_lease(handle, now + change.timeout_ms, now) {
+            return Ok(());
+        }
         let message = self
             .message(handle.name)
             .ok_or(ChangeVisibilityError::NotAvailable)?;
@@ -459,13 +477,14 @@ impl Queue {
         if is_fifo && (!holds || message.is_backing_off) {
             return Err(ChangeVisibilityError::HandleExpired);
         }
-        if change.timeout_ms > 0 && now + change.timeout_ms > handle.received_at + 12 * HOUR {
+        if is_too_long {
             return Err(ChangeVisibilityError::TotalTimeoutTooLong);
         }
         let message = message.clone();
         let is_at_cap = [None, message.limited_group()]
             .into_iter()
-            .any(|group| self.slots(group, now, &[]) == 0);
+            .any(|group| self.slots(group, now, &[]) == 0)
+            || (self.lacks_turn() && self.has_cap());
         if change.timeout_ms > 0 && is_at_cap && !self.is_in_flight(&message, now) {
             return Err(ChangeVisibilityError::NotInFlight);
         }
@@ -476,6 +495,7 @@ impl Queue {
 
     pub(super) fn take_back(&mut self, now: u64, delivery: &Delivery) {
         let (handle, deadline) = (delivery.receipt, delivery.deadline);
+        self.change_lease(&handle, now, now);
         if let Some(message) = self.message(delivery.name)
             && message.number == handle.receive_number
         {

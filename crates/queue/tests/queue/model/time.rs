@@ -33,6 +33,8 @@ impl Queue {
             passed: 0,
             removed: vec![],
             moving: None,
+            exact: Default::default(),
+            level: hikyaku_queue::FormatLevel::FIRST,
         }
     }
 
@@ -49,7 +51,10 @@ impl Queue {
 
     pub(super) fn is_empty(&self) -> bool {
         let empty = self.messages.is_empty() && self.remembered.is_empty();
-        let empty = empty && self.scheduled.is_empty() && self.history.is_empty();
+        let empty = empty
+            && self.scheduled.is_empty()
+            && self.exact.leases.is_empty()
+            && self.history.is_empty();
         empty && self.buckets.is_empty() && self.attempts.is_empty() && self.moving.is_none()
     }
 
@@ -85,6 +90,7 @@ impl Queue {
                 .iter()
                 .any(|remembered| remembered.sent_at + window_ms <= now)
             || self.buckets.iter().any(|bucket| bucket.is_full(now))
+            || self.exact.leases.iter().any(|lease| lease.deadline <= now)
             || self
                 .attempts
                 .iter()
@@ -119,12 +125,15 @@ impl Queue {
         self.attempts
             .retain(|attempt| attempt.made_at + WINDOW > now);
         self.pass_fair_time(now);
+        self.exact.leases.retain(|lease| lease.deadline > now);
         while let Some(first) = self.messages.iter().find(|m| self.is_expired(m, now)) {
             let message_group = first.message_group.clone();
             let of_this_group = |m: &&Message| m.message_group == message_group;
             let group = self.messages.iter().filter(of_this_group);
             let expired = group.filter(|message| self.is_expired(message, now));
+            let leases = self.leases_of(expired.clone(), now);
             let expired: Vec<Name> = expired.map(|message| message.name).collect();
+            self.keep_leases(leases);
             self.messages
                 .retain(|message| !expired.contains(&message.name));
             self.file(&message_group, now);
@@ -195,15 +204,20 @@ impl Queue {
     }
 
     pub(super) fn take(&mut self, newer: Descriptor, now: u64) {
+        self.exact.elsewhere.clear();
         if newer.purge_epoch > self.descriptor.purge_epoch {
             self.stop_replays();
+            let leases = self.leases_of(self.messages.iter(), now);
+            self.exact.waiting.clear();
             *self = Self {
                 used_at: self.used_at,
                 moving: self.moving,
+                exact: std::mem::take(&mut self.exact),
                 buckets: std::mem::take(&mut self.buckets),
                 replays: std::mem::take(&mut self.replays),
                 ..Self::new(self.partition, self.later, newer, now)
             };
+            self.keep_leases(leases);
         } else {
             self.descriptor = newer;
             self.file_all(now, |_, head| head.name);

@@ -1,6 +1,6 @@
 //! The model's publishes and deliveries. It has no outboxes, so a backlog is never full.
 
-use hikyaku_queue::{Command, Deliver, Name, Operation, Publish, QueueId, Reply};
+use hikyaku_queue::{Command, Deliver, Feature, Name, Operation, Publish, QueueId, Reply};
 
 use super::{Answered, Model};
 
@@ -72,14 +72,14 @@ impl Model {
         queue.pass_time(now);
         queue.used_at = now;
         for (ordinal, (_, message)) in &new {
-            queue.insert(
-                now,
-                Name {
-                    ordinal: *ordinal,
-                    ..first
-                },
-                message,
-            );
+            let name = Name {
+                ordinal: *ordinal,
+                ..first
+            };
+            let deduplicates = !queue.is_fifo() && queue.level.supports(Feature::ExactLimits);
+            if !deduplicates || !queue.accept(now, name, message, false).unwrap().duplicate {
+                queue.insert(now, name, message);
+            }
         }
         self.taken.push((key, *last));
         Reply::Delivered {

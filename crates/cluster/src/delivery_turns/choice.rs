@@ -1,0 +1,172 @@
+//! Decides which partition gets the delivery turn next.
+//!
+//! Those that can use it are served in rounds, first the one whose last delivery is oldest. A partition whose messages are held by
+//! slots elsewhere is tried again only once those have changed.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hikyaku_queue::{PartitionId, TurnStatus};
+
+pub(super) type Statuses = BTreeMap<PartitionId, TurnStatus>;
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Choice {
+    /// For a request, or at most so long.
+    Wait(Option<Duration>),
+    /// A refresh only updates what the holder knows of other partitions.
+    Grant { to: PartitionId, is_refresh: bool },
+}
+
+/// What a job remembers. Forgetting it costs only a handover that may be in vain.
+#[derive(Clone, Default)]
+pub(super) struct Rounds {
+    version: u64,
+    /// Who has yet to be served in this round.
+    pending: Vec<PartitionId>,
+    /// [`freed_elsewhere`] of each partition at its last grant.
+    known_freed: BTreeMap<PartitionId, u64>,
+}
+
+impl Rounds {
+    /// `version` is that of the descriptor.
+    pub fn choose(&mut self, version: u64, statuses: &Statuses) -> Choice {
+        if version != self.version {
+            *self = Self {
+                version,
+                ..Self::default()
+            };
+        }
+        let can_use = |partition: &PartitionId| {
+            let (status, freed) = (statuses[partition], freed_elsewhere(*partition, statuses));
+            status.is_ready
+                || (status.is_blocked && self.known_freed.get(partition) != Some(&freed))
+        };
+        self.pending.retain(can_use);
+        if self.pending.is_empty() {
+            self.pending = statuses.keys().copied().filter(can_use).collect();
+            self.pending
+                .sort_by_key(|partition| (statuses[partition].served, statuses[partition].number));
+        }
+        let Some(&next) = self.pending.first() else {
+            return Choice::Wait(None);
+        };
+        match statuses
+            .iter()
+            .find(|(_, status)| status.is_holder && status.ends_in_ms != Some(0))
+        {
+            None => Choice::Grant {
+                to: next,
+                is_refresh: false,
+            },
+            Some((holder, status)) if can_use(holder) && !status.can_deliver => Choice::Grant {
+                to: *holder,
+                is_refresh: true,
+            },
+            Some((_, status)) => Choice::Wait(status.ends_in_ms.map(Duration::from_millis)),
+        }
+    }
+
+    /// Notes a handover that began with these statuses.
+    pub fn granted(&mut self, to: PartitionId, statuses: &Statuses) {
+        self.pending.retain(|partition| *partition != to);
+        self.known_freed.insert(to, freed_elsewhere(to, statuses));
+    }
+}
+
+/// A number that changes whenever a slot of another partition is freed.
+fn freed_elsewhere(partition: PartitionId, statuses: &Statuses) -> u64 {
+    let others = statuses.iter().filter(|(other, _)| **other != partition);
+    others.fold(0, |freed, (_, status)| {
+        freed
+            .wrapping_add(status.deliveries)
+            .wrapping_sub(status.slots)
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn statuses<const N: usize>(all: [TurnStatus; N]) -> Statuses {
+        (0..).map(PartitionId).zip(all).collect()
+    }
+
+    fn waiting(served: u64) -> TurnStatus {
+        TurnStatus {
+            is_ready: true,
+            served,
+            number: served,
+            ..TurnStatus::default()
+        }
+    }
+
+    fn holder(ends_in_ms: Option<u64>) -> TurnStatus {
+        TurnStatus {
+            is_holder: true,
+            number: 9,
+            ends_in_ms,
+            ..TurnStatus::default()
+        }
+    }
+
+    fn grant(to: u32, is_refresh: bool) -> Choice {
+        Choice::Grant {
+            to: PartitionId(to),
+            is_refresh,
+        }
+    }
+
+    #[test]
+    fn the_longest_unserved_follows_when_the_turn_is_over() {
+        for (ends_in_ms, expected) in [
+            (None, Choice::Wait(None)),
+            (Some(7), Choice::Wait(Some(Duration::from_millis(7)))),
+            (Some(0), grant(2, false)),
+        ] {
+            let statuses = statuses([holder(ends_in_ms), waiting(8), waiting(3)]);
+            assert_eq!(Rounds::default().choose(1, &statuses), expected);
+        }
+    }
+
+    #[test]
+    fn a_blocked_holder_is_refreshed_once_per_change_elsewhere() {
+        let blocked = TurnStatus {
+            is_blocked: true,
+            ..holder(None)
+        };
+        let busy = |slots| TurnStatus {
+            deliveries: 2,
+            slots,
+            ..TurnStatus::default()
+        };
+        let mut rounds = Rounds::default();
+        for slots in [2, 1] {
+            let statuses = statuses([blocked, busy(slots)]);
+            assert_eq!(rounds.choose(1, &statuses), grant(0, true));
+            rounds.granted(PartitionId(0), &statuses);
+            assert_eq!(rounds.choose(1, &statuses), Choice::Wait(None));
+        }
+    }
+
+    #[test]
+    fn partitions_that_never_deliver_do_not_keep_out_one_that_does() {
+        let stuck = TurnStatus {
+            is_blocked: true,
+            ..TurnStatus::default()
+        };
+        let mut rounds = Rounds::default();
+        for (deliveries, to) in (1..).zip([0, 1, 2, 0, 1, 2]) {
+            let statuses = statuses([
+                stuck,
+                stuck,
+                TurnStatus {
+                    deliveries,
+                    ..waiting(5)
+                },
+            ]);
+            assert_eq!(rounds.choose(1, &statuses), grant(to, false));
+            rounds.granted(PartitionId(to), &statuses);
+        }
+    }
+}

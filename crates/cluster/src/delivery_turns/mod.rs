@@ -1,0 +1,177 @@
+//! Passes the delivery turn among the partitions of a queue with limits. `hikyaku_queue::TurnCommand` has the protocol.
+//!
+//! A partition that delivers nothing asks the leader of the queue's first partition, which runs a job while such requests arrive. So an
+//! idle queue costs nothing, and no handover involves the metadata. The protocol is safe with any number of jobs: that there is one
+//! only makes the order fair.
+
+mod choice;
+mod handover;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use hikyaku_metadata::{GroupKey, TenantId};
+use hikyaku_queue::{PartitionId, QueueId};
+use tokio::sync::Notify;
+use tokio::time::{Instant, timeout};
+
+use crate::jobs::{Job, JobLimits, Jobs, Step};
+use crate::metadata::cluster_view::ClusterView;
+use choice::{Choice, Rounds};
+use handover::{HandoverError, Partitions};
+
+/// A job ends after this long without a request. Partitions with waiting polls ask every second.
+const IDLE_LIMIT: Duration = Duration::from_secs(3);
+/// A handover of several pages is followed by a turn that is at least so many times as long.
+const LONG_HANDOVER_FACTOR: u32 = 4;
+
+/// The requests for handovers that this node has received.
+#[derive(Default)]
+pub struct TurnRequests {
+    state: Mutex<Requests>,
+    has_new_jobs: Notify,
+}
+
+#[derive(Default)]
+struct Requests {
+    /// How to wake the job of each queue.
+    wakers: BTreeMap<QueueId, Weak<Notify>>,
+    new_jobs: Vec<(QueueId, PartitionId, Arc<Notify>)>,
+}
+
+/// Passes the turn of one queue.
+#[derive(Clone)]
+struct TurnJob {
+    view: Arc<ClusterView>,
+    queue: QueueId,
+    home: PartitionId,
+    requested: Arc<Notify>,
+    requested_at: Instant,
+    rounds: Rounds,
+    /// When to look again without a request.
+    due_in: Option<Duration>,
+}
+
+impl TurnRequests {
+    /// Wakes the job of a queue whose first partition, `home`, is led here, or starts one.
+    pub fn add(&self, queue: QueueId, home: PartitionId) {
+        let mut state = self.state();
+        if let Some(requested) = state.wakers.get(&queue).and_then(Weak::upgrade) {
+            return requested.notify_one();
+        }
+        let requested = Arc::new(Notify::new());
+        state.wakers.insert(queue, Arc::downgrade(&requested));
+        state.new_jobs.push((queue, home, requested));
+        self.has_new_jobs.notify_one();
+    }
+
+    fn state(&self) -> MutexGuard<'_, Requests> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+/// Starts the requested jobs. Runs until it is dropped.
+pub async fn supervise_turns(view: Arc<ClusterView>) {
+    let (mut jobs, mut numbers) = (Jobs::new(Arc::clone(&view)), 0_u64..);
+    loop {
+        view.turn_requests.has_new_jobs.notified().await;
+        let new_jobs = {
+            let mut state = view.turn_requests.state();
+            state.wakers.retain(|_, waker| waker.strong_count() > 0);
+            std::mem::take(&mut state.new_jobs)
+        };
+        let new_jobs = new_jobs
+            .into_iter()
+            .map(|(queue, home, requested)| TurnJob {
+                view: Arc::clone(&view),
+                queue,
+                home,
+                requested,
+                requested_at: Instant::now(),
+                rounds: Rounds::default(),
+                due_in: Some(Duration::ZERO),
+            });
+        jobs.start(
+            new_jobs
+                .zip(&mut numbers)
+                .map(|(job, number)| (number, job)),
+        );
+    }
+}
+
+impl Job for TurnJob {
+    const NAME: &'static str = "delivery_turn";
+    const LIMITS: JobLimits = JobLimits {
+        items: 1,
+        contended_items: 1,
+        item_bytes: 4 << 10,
+        tenant_steps: 8,
+        stall_pauses: (Duration::from_millis(10), Duration::from_secs(1)),
+    };
+
+    fn group(&self) -> GroupKey {
+        GroupKey::Partition(self.home)
+    }
+
+    fn tenant(&self) -> Option<TenantId> {
+        let record = self
+            .view
+            .catalogue
+            .get(self.queue)
+            .filter(|_| self.view.router.leads(self.home));
+        Some(record?.tenant)
+    }
+
+    async fn prepare(&mut self, _: usize) -> Option<usize> {
+        let due_in = self.due_in.take();
+        let is_requested = timeout(due_in.unwrap_or(IDLE_LIMIT), self.requested.notified())
+            .await
+            .is_ok();
+        if is_requested {
+            self.requested_at = Instant::now();
+        }
+        (is_requested || due_in.is_some()).then_some(1)
+    }
+
+    async fn step(&mut self, _: usize) -> Step {
+        let Some(record) = self.view.catalogue.get(self.queue) else {
+            return Step::Done;
+        };
+        let partitions = Partitions {
+            router: &self.view.router,
+            queue: &record.descriptor,
+        };
+        let result = async {
+            let statuses = partitions.statuses().await?;
+            let started = Instant::now();
+            Ok::<_, HandoverError>(
+                match self.rounds.choose(record.descriptor.version, &statuses) {
+                    Choice::Wait(due_in) => (Duration::ZERO, due_in),
+                    Choice::Grant { to, is_refresh } => {
+                        let pages = partitions.hand_over(to, is_refresh, &statuses).await?;
+                        self.rounds.granted(to, &statuses);
+                        (
+                            started.elapsed() * LONG_HANDOVER_FACTOR * u32::from(pages > 1),
+                            Some(Duration::ZERO),
+                        )
+                    }
+                },
+            )
+        };
+        match result.await {
+            Ok((pause, due_in)) => {
+                self.due_in = due_in;
+                Step::Progress(pause, None)
+            }
+            Err(error) => {
+                self.due_in = (self.requested_at.elapsed() < IDLE_LIMIT).then_some(Duration::ZERO);
+                Step::Stalled(matches!(error, HandoverError::Call(..)).then(|| error.to_string()))
+            }
+        }
+    }
+
+    async fn report(&self, error: String) {
+        tracing::warn!(queue = ?self.queue, error, "failed to pass the delivery turn of a queue with limits; retrying");
+    }
+}
