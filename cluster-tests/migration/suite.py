@@ -159,6 +159,15 @@ class BetweenClusters(Case):
             self.assertIn('requests_total{action="DeleteMessageBatch",code="OK"} 3\n', page.read().decode())
         self.check(sent, new.drain("orders.fifo"))
 
+    def test_a_standard_destination_that_deduplicates_gets_the_ids(self):
+        old, new = self.clusters()
+        old.create_queue("windowed", **{"Hikyaku.DeduplicationSeconds": "600"})
+        new.create_queue("windowed", **{"Hikyaku.DeduplicationSeconds": "600"})
+        old.send("windowed", [{"MessageBody": "again", "MessageDeduplicationId": "d"}, {"MessageBody": "other"}])
+        new.send("windowed", [{"MessageBody": "first", "MessageDeduplicationId": "d"}])
+        self.hikyaku(*shovel(old, new, "windowed"), *UNTIL_EMPTY)
+        self.assertEqual(sorted(message["Body"] for message in new.drain("windowed")), ["first", "other"])
+
     def test_nothing_more_is_received_while_the_destination_is_down(self):
         old, new = self.clusters()
         for server in (old, new):

@@ -66,7 +66,7 @@ class Outbox(Case):
 
         queue = self.create("large_batches")
         self.relay("--concurrency=1")
-        # The relay looks the size up after its first batch of ten.
+        # The relay looks the size up for its first batch, which has ten rows.
         for size, expected in (("50", 3), ("", 11)):
             servers.sqs("SetQueueAttributes", QueueUrl=queue, Attributes={"Hikyaku.MaximumBatchSize": size})
             before = batches()
@@ -87,6 +87,26 @@ class Outbox(Case):
         self.relay()
         self.wait_for_rows(0)
         self.assertEqual(by_group(servers.drain(queue)), {"a": numbers(25)})
+
+    def test_such_a_crash_repeats_nothing_on_a_standard_queue_that_deduplicates(self) -> None:
+        self.create("windowed")
+        window = {"Hikyaku.DeduplicationSeconds": "600"}
+        queue = servers.sqs("CreateQueue", QueueName="windowed", Attributes=window)["QueueUrl"]
+        self.insert("windowed", "'a'", 5)
+        self.block_deletes()
+        relay = self.relay()
+        relay.wait_for("no delete")
+        relay.stop()
+        sql("DROP TRIGGER fail ON windowed")
+        self.relay()
+        self.wait_for_rows(0)
+        self.assertEqual(servers.depth(queue), 5)
+
+        # The relay does not know of this change yet.
+        servers.sqs("SetQueueAttributes", QueueUrl=queue, Attributes=dict.fromkeys(window, ""))
+        self.insert("windowed", "'a'", 1)
+        self.wait_for_rows(0)
+        self.assertEqual(servers.depth(queue), 6)
 
     def test_database_failures_repeat_nothing_on_a_standard_queue(self) -> None:
         queue = self.create("restarts", "")

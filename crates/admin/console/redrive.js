@@ -8,6 +8,9 @@ import { count } from "./format.js";
 import { poll } from "./polling.js";
 import { arnOf } from "./queue_actions.js";
 
+/** The reasons of a redrive that has skipped messages. */
+const SOURCE_FAILURES = ["CouldNotDetermineMessageSource", "AWS.SimpleQueueService.NonExistentQueue"];
+
 /** @typedef {import("./types.js").MoveTask} MoveTask */
 
 const INTERVAL_MS = 1_500;
@@ -54,12 +57,14 @@ export function moveProgress(tenant, queue) {
     const moved = task.ApproximateNumberOfMessagesMoved ?? 0;
     const all = Math.max(moved, task.ApproximateNumberOfMessagesToMove ?? moved);
     const progress = `${count(moved)} of ${count(all)} messages moved`;
+    const hasSkipped = !task.DestinationArn && SOURCE_FAILURES.includes(task.FailureReason ?? "");
+    const remedy = hasSkipped ? `. The ${count(all - moved)} left have no source queue: redrive them to a chosen queue` : "";
     const endings = {
       RUNNING: progress,
       CANCELLING: `${progress}; cancelling`,
       COMPLETED: progress,
       CANCELLED: `${progress}; cancelled`,
-      FAILED: `${progress}; failed: ${task.FailureReason ?? "unknown reason"}`,
+      FAILED: `${progress}; failed: ${task.FailureReason ?? "unknown reason"}${remedy}`,
     };
     setText(text, endings[task.Status]);
     bar.max = Math.max(1, all);

@@ -88,6 +88,7 @@ export interface MoveTask {
   Status: "RUNNING" | "COMPLETED" | "CANCELLING" | "CANCELLED" | "FAILED";
   ApproximateNumberOfMessagesMoved?: number;
   ApproximateNumberOfMessagesToMove?: number;
+  DestinationArn?: string;
   FailureReason?: string;
   StartedTimestamp?: number;
 }

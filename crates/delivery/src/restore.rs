@@ -188,7 +188,11 @@ async fn decode_incoming(
             (decoded, RestoredAs::History { at_ms }, None)
         }
         IncomingKind::Item(item, sequence) => {
-            let decoded = render(&item, sequence, &body, queue);
+            let mut decoded = render(&item, sequence, &body, queue);
+            // A restore neither hashes ids nor remembers them.
+            if let Some((message, _)) = &mut decoded {
+                message.deduplication_id = None;
+            }
             (decoded, RestoredAs::Delivery, Some(node.clock().wall_ms()))
         }
     };

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use hikyaku_aws::arn::Regions;
 use hikyaku_aws::constraint::Member;
-use hikyaku_aws::protocol::members::Items;
+use hikyaku_aws::protocol::members::Entries;
 use serde::{Deserialize, Serialize};
 
 use crate::arn::BusRef;
@@ -108,7 +108,7 @@ impl EntryError {
 }
 
 pub(crate) fn parse(
-    entries: Option<Items<WireEntry>>,
+    entries: Option<Entries<WireEntry>>,
     regions: Option<Regions<'_>>,
 ) -> Result<Vec<Entry>, EventsError> {
     let entries = Member("entries").required(entries)?.0;

@@ -7,7 +7,7 @@ use hikyaku_aws::constraint::Member;
 use hikyaku_aws::error::AwsError;
 use hikyaku_aws::page::Page;
 use hikyaku_aws::protocol::Input;
-use hikyaku_aws::protocol::members::{Integer, Items};
+use hikyaku_aws::protocol::members::{Entries, Integer, Items};
 use hikyaku_aws::tag_list::{self, TAGS_MAX, Tag, Tags};
 use hikyaku_scheduler::expression::Expression;
 use serde::Deserialize;
@@ -88,7 +88,7 @@ struct Wire {
     dead_letter_config: Option<DeadLetterConfig>,
     description: Option<String>,
     endpoint_id: Option<String>,
-    entries: Option<Items<WireEntry>>,
+    entries: Option<Entries<WireEntry>>,
     event: Option<String>,
     event_bus_name: Option<String>,
     event_pattern: Option<String>,

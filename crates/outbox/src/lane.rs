@@ -15,7 +15,6 @@ use tracing::warn;
 use crate::buffer::{Buffer, Group};
 use crate::database::{DatabaseError, Page, Read};
 use crate::deduplication;
-use crate::destination::Destination;
 use crate::row::Outcome;
 use crate::session::Session;
 
@@ -245,10 +244,8 @@ impl Lane<'_> {
         self.has_more = page.cursor.is_some() || page.has_more_ungrouped || repeats_pass;
         self.pass_found_rows &= page.cursor.is_some();
         self.progress.cursor = page.cursor;
-        if Destination::parse(self.destination).is_fifo() {
-            for row in &mut page.rows {
-                row.deduplication_id = deduplication::id(&self.session.store.identity, row);
-            }
+        for row in &mut page.rows {
+            row.deduplication_id = deduplication::id(&self.session.store.identity, row);
         }
         self.buffer.add(page.rows);
     }

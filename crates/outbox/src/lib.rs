@@ -15,7 +15,6 @@
 //!
 //! Never here: anything of the server, session state in PostgreSQL, or bodies and passwords in logs.
 
-mod batch_sizes;
 mod buffer;
 mod database;
 mod deduplication;
@@ -25,6 +24,7 @@ mod lane;
 mod maintenance;
 mod message;
 mod metrics;
+mod queue_traits;
 mod relay;
 mod row;
 mod sender;

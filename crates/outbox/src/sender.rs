@@ -11,9 +11,9 @@ use hikyaku_client::{
 use serde_json::json;
 use tokio::time::{Instant, timeout};
 
-use crate::batch_sizes::BatchSizes;
 use crate::destination::Destination;
 use crate::message::Message;
+use crate::queue_traits::{QueueTraits, Traits};
 use crate::row::{Outcome, Row};
 use crate::wire;
 
@@ -23,7 +23,7 @@ const IDLE_CLIENTS_MAX: usize = 128;
 /// The most queue URLs that are cached. A full cache is emptied.
 const QUEUE_URLS_MAX: usize = 10_000;
 
-/// How long the lookup of a batch size may delay the outcomes of a batch.
+/// How long the lookup of a queue's traits may delay a batch.
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The SQS and SNS client of a relay.
@@ -36,7 +36,7 @@ pub(crate) struct Sender {
 #[derive(Default)]
 struct State {
     idle: Vec<SqsClient>,
-    batch_sizes: BatchSizes,
+    traits: QueueTraits,
     queue_urls: HashMap<(Option<String>, String), String>,
 }
 
@@ -51,7 +51,7 @@ impl Sender {
 
     /// The most rows of a batch for a destination.
     pub(crate) fn batch_size(&self, destination: &str) -> usize {
-        self.state().batch_sizes.get(destination)
+        self.state().traits.get(destination).batch_size
     }
 
     /// Sends a batch of rows, of which no two are in the same group, and returns an outcome for each.
@@ -60,11 +60,17 @@ impl Sender {
             Destination::parse(destination).is_fifo(),
             self.id_attribute.as_deref(),
         );
+        let has_failed_lookup = !self.refresh_traits(destination).await;
+        let deduplicates = self.state().traits.get(destination).deduplicates;
         let mut outcomes = Vec::new();
         let mut messages = Vec::new();
         for (position, row) in rows.iter().enumerate() {
             match Message::new(position, row, is_fifo, id_attribute) {
-                Ok(message) => messages.push(message),
+                Ok(message) => messages.push(Message {
+                    message_deduplication_id: (is_fifo || deduplicates)
+                        .then_some(&row.deduplication_id),
+                    ..message
+                }),
                 Err(error) => outcomes.push((position, Outcome::Failed(error.to_string()))),
             }
         }
@@ -72,27 +78,22 @@ impl Sender {
             let idle = self.state().idle.pop();
             let mut client = idle.unwrap_or_else(|| self.connector.client());
             let sent = self.send_messages(&mut client, destination, &messages);
-            for (message, outcome) in messages.iter().zip(sent.await) {
+            let mut sent = sent.await;
+            if deduplicates && !is_fifo {
+                self.retry_if_ids_are_rejected(destination, &mut sent);
+            }
+            for (message, outcome) in messages.iter().zip(sent) {
                 outcomes.push((message.position, message.explain(outcome, id_attribute)));
             }
             self.return_client(client);
         }
-        let is_busy = rows.len() >= SQS_BATCH_SIZE
+        // A failed lookup is repeated at once only during an outage.
+        if has_failed_lookup
             && outcomes
                 .iter()
-                .any(|(_, outcome)| *outcome == Outcome::Sent);
-        if is_busy
-            && self
-                .state()
-                .batch_sizes
-                .begin_lookup(destination, Instant::now())
+                .any(|(_, outcome)| *outcome == Outcome::Sent)
         {
-            let lookup = self.look_up_batch_size(Destination::parse(destination));
-            if let Ok(Some(size)) = timeout(LOOKUP_TIMEOUT, lookup).await {
-                self.state()
-                    .batch_sizes
-                    .set(destination, size, Instant::now());
-            }
+            self.change_traits(destination, |_| ());
         }
         outcomes.sort_by_key(|(position, _)| *position);
         outcomes.into_iter().map(|(_, outcome)| outcome).collect()
@@ -120,9 +121,7 @@ impl Sender {
                         .map(|message| wire::outcome(&result, &message.id)),
                 ),
                 Err(Outcome::Retry(reason)) if is_large && reason.starts_with(TOO_MANY_ENTRIES) => {
-                    self.state()
-                        .batch_sizes
-                        .set(destination, SQS_BATCH_SIZE, Instant::now());
+                    self.change_traits(destination, |traits| traits.batch_size = SQS_BATCH_SIZE);
                     parts.extend(smaller);
                 }
                 Err(Outcome::Failed(_)) if part.len() > 1 => parts.extend(smaller),
@@ -136,11 +135,42 @@ impl Sender {
         outcomes
     }
 
-    /// `None` for a topic, and after any error: the relay needs no permission to read attributes.
-    async fn look_up_batch_size(&self, destination: Destination<'_>) -> Option<usize> {
+    fn change_traits(&self, destination: &str, change: impl FnOnce(&mut Traits)) {
+        let known = &mut self.state().traits;
+        let mut traits = known.get(destination);
+        change(&mut traits);
+        known.set(destination, traits, Instant::now());
+    }
+
+    /// Looks up a destination's traits if that is due. Returns `false` if it fails.
+    async fn refresh_traits(&self, destination: &str) -> bool {
+        if !self.state().traits.is_due(destination, Instant::now()) {
+            return true;
+        }
+        let lookup = timeout(
+            LOOKUP_TIMEOUT,
+            self.look_up(Destination::parse(destination)),
+        );
+        let found = lookup.await.ok().flatten();
+        found
+            .map(|found| self.change_traits(destination, |traits| *traits = found))
+            .is_some()
+    }
+
+    /// No row may fail because its queue has stopped deduplicating since the last lookup.
+    fn retry_if_ids_are_rejected(&self, destination: &str, outcomes: &mut [Outcome]) {
+        let is_about_id = |outcome: &Outcome| matches!(outcome, Outcome::Failed(reason) if reason.contains("MessageDeduplicationId"));
+        for outcome in outcomes.iter_mut().filter(|outcome| is_about_id(outcome)) {
+            *outcome = Outcome::Retry("the queue no longer accepts deduplication ids".to_owned());
+            self.change_traits(destination, |traits| traits.deduplicates = false);
+        }
+    }
+
+    /// `None` after any error: the relay needs no permission to read attributes.
+    async fn look_up(&self, destination: Destination<'_>) -> Option<Traits> {
         let mut client = self.connector.client();
         let url = match destination {
-            Destination::Topic(_) => return None,
+            Destination::Topic(_) => return Some(Traits::default()),
             Destination::QueueUrl(url) => url.to_owned(),
             Destination::Queue { name, account } => {
                 self.queue_url(&mut client, name, account).await.ok()?
@@ -149,9 +179,11 @@ impl Sender {
         // Other servers reject the attribute's name.
         let input = json!({ "QueueUrl": url, "AttributeNames": ["All"] });
         let output = client.call("GetQueueAttributes", &input).await.ok()?;
-        Some(batch_size(
-            output["Attributes"][BATCH_SIZE_ATTRIBUTE].as_str(),
-        ))
+        let attributes = &output["Attributes"];
+        Some(Traits {
+            batch_size: batch_size(attributes[BATCH_SIZE_ATTRIBUTE].as_str()),
+            deduplicates: attributes["Hikyaku.DeduplicationSeconds"].is_string(),
+        })
     }
 
     async fn request(

@@ -28,6 +28,8 @@ pub struct Invocation {
     pub payload: String,
     /// `MessageGroupId`.
     pub message_group: Option<String>,
+    /// `MessageDeduplicationId`, of a universal target.
+    pub deduplication_id: Option<String>,
     /// `Subject`, of a universal target.
     pub subject: Option<String>,
     /// `MessageStructure`, of a universal target.
@@ -70,6 +72,7 @@ struct UniversalRequest<'a> {
     subject: Option<String>,
     message_structure: Option<String>,
     message_group_id: Option<String>,
+    message_deduplication_id: Option<String>,
     #[serde(borrow)]
     message_attributes: Members<'a, Attribute>,
 }
@@ -125,6 +128,7 @@ impl Invocation {
                 .message_group_id
                 .map(fill)
                 .or_else(|| target.message_group.clone()),
+            deduplication_id: request.message_deduplication_id.map(fill),
             subject: request.subject.map(fill),
             message_structure: request.message_structure,
             delay_seconds: request.delay_seconds,

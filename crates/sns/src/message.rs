@@ -68,7 +68,7 @@ impl<'a> Message<'a> {
         topic: TopicFacts,
     ) -> Result<Vec<Result<Self, SnsError>>, SnsError> {
         check_entry_ids(entries)?;
-        let mut messages = Vec::with_capacity(entries.len());
+        let mut messages: Vec<Result<Self, SnsError>> = Vec::with_capacity(entries.len());
         let total_bytes: usize = entries.iter().map(given_bytes).sum();
         if total_bytes > topic.message_bytes_max as usize {
             let message = "The length of all the messages put together is more than the limit.";
@@ -77,7 +77,17 @@ impl<'a> Message<'a> {
         for (number, entry) in (1..).zip(entries) {
             let path = format!("publishBatchRequestEntries.{number}.member.");
             let message = Self::check_content(entry, topic, &path)?;
-            messages.push(check_subject(entry.subject).map(|()| message));
+            let mut earlier = entries.iter().zip(&messages);
+            let overtakes = topic.is_fifo
+                && earlier.any(|(other, result)| {
+                    result.is_err() && other.message_group_id == entry.message_group_id
+                });
+            messages.push(check_subject(entry.subject).and_then(|()| match overtakes {
+                true => Err(SnsError::invalid(
+                    "An earlier entry of this message group failed",
+                )),
+                false => Ok(message),
+            }));
         }
         Ok(messages)
     }

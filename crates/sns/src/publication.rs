@@ -212,7 +212,8 @@ impl<'a> Publication<'a> {
         id: MessageId,
         is_fifo_queue: bool,
     ) -> StoredMessage<'_> {
-        let passes_ids = is_fifo_queue == self.is_fifo();
+        // A standard queue needs those of a FIFO topic for its options, and shows them only if it has such options.
+        let passes_ids = self.is_fifo() || !is_fifo_queue;
         StoredMessage {
             id,
             replay_of: recipient.is_replayed.then_some(self.message.id),

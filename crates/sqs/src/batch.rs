@@ -55,9 +55,9 @@ pub struct BatchEntry<'a, T> {
 pub(crate) fn check_ids<'a>(
     entry_type: &str,
     batch_size: u16,
-    ids: impl ExactSizeIterator<Item = Option<&'a Text<'a>>>,
+    ids: impl Iterator<Item = Option<&'a Text<'a>>>,
+    sent: usize,
 ) -> Result<Vec<BatchEntryId<'a>>, SqsError> {
-    let sent = ids.len();
     if sent == 0 {
         let message = format!("There should be at least one {entry_type} in the request.");
         return Err(SqsError::new(ErrorCode::EmptyBatchRequest, message));
@@ -166,7 +166,13 @@ mod tests {
 
     fn refusal(ids: &[&str]) -> SqsError {
         let texts: Vec<_> = ids.iter().map(|id| Text((*id).into())).collect();
-        check_ids("SendMessageBatchRequestEntry", 10, texts.iter().map(Some)).unwrap_err()
+        check_ids(
+            "SendMessageBatchRequestEntry",
+            10,
+            texts.iter().map(Some),
+            texts.len(),
+        )
+        .unwrap_err()
     }
 
     #[test]
@@ -213,7 +219,13 @@ mod tests {
     #[test]
     fn empty_lists_are_left_out_of_the_answer() {
         let texts = [Text("a".into()), Text("b".into())];
-        let ids = check_ids("DeleteMessageBatchRequestEntry", 10, texts.iter().map(Some)).unwrap();
+        let ids = check_ids(
+            "DeleteMessageBatchRequestEntry",
+            10,
+            texts.iter().map(Some),
+            texts.len(),
+        )
+        .unwrap();
         let mut response = BatchResponse::default();
         response.push(ids[0], Ok(BatchSuccess { id: ids[0] }));
         assert_eq!(response.to_json(), br#"{"Successful":[{"Id":"a"}]}"#);
@@ -234,6 +246,7 @@ mod tests {
             "DeleteMessageBatchRequestEntry",
             10,
             [Some(&text)].into_iter(),
+            1,
         )
         .unwrap();
         let failure = super::BatchFailure::new(ids[0], SqsError::internal());

@@ -257,6 +257,9 @@ refusals! {
     /// A FIFO queue without content-based deduplication got a message without a deduplication id.
     missing_deduplication_id() => InvalidParameterValue
         "The queue should either have ContentBasedDeduplication enabled or MessageDeduplicationId provided explicitly";
+    /// An entry of a FIFO batch would overtake one that failed.
+    earlier_entry_failed() => InvalidParameterValue
+        "An earlier entry of this message group failed.";
 
     /// A queue attribute has a value outside its range.
     invalid_attribute_value(name: &str) => InvalidAttributeValue

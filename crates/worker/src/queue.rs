@@ -46,6 +46,10 @@ pub(crate) struct Settings {
     pub(crate) max_receive_count: Option<u32>,
     /// The most messages of one request.
     pub(crate) batch_size: usize,
+    /// Whether it has `Hikyaku.DeduplicationSeconds`.
+    pub(crate) deduplicates: bool,
+    /// Whether it has `Hikyaku.DebounceSeconds`.
+    pub(crate) debounces: bool,
 }
 
 #[derive(Deserialize)]
@@ -78,6 +82,8 @@ impl Settings {
             visibility_seconds: attributes.get("VisibilityTimeout")?.parse().ok()?,
             max_receive_count: count.trim_matches('"').parse().ok(),
             batch_size: batch_size(attributes.get(BATCH_SIZE_ATTRIBUTE).map(String::as_str)),
+            deduplicates: attributes.contains_key("Hikyaku.DeduplicationSeconds"),
+            debounces: attributes.contains_key("Hikyaku.DebounceSeconds"),
         })
     }
 

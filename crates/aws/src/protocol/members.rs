@@ -78,6 +78,53 @@ impl<'de, T: Deserialize<'de>> Deserialize<'de> for Items<T> {
     }
 }
 
+/// The entries of a batch, and their number. Beyond the largest batch and one more they are only counted, so that the action can
+/// reject them with its own error.
+#[derive(Clone, Debug)]
+pub struct Entries<T>(pub Vec<T>, pub usize);
+
+impl<T> Default for Entries<T> {
+    fn default() -> Self {
+        Self(Vec::new(), 0)
+    }
+}
+
+impl<'de, T: Deserialize<'de>> Deserialize<'de> for Entries<T> {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        struct EntriesVisitor<T>(PhantomData<T>);
+        impl<'de, T: Deserialize<'de>> Visitor<'de> for EntriesVisitor<T> {
+            type Value = Entries<T>;
+
+            fn expecting(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+                formatter.write_str("a list")
+            }
+
+            fn visit_unit<E>(self) -> Result<Self::Value, E> {
+                Ok(Entries::default())
+            }
+
+            fn visit_seq<A: SeqAccess<'de>>(self, mut list: A) -> Result<Self::Value, A::Error> {
+                let mut entries = Vec::new();
+                while entries.len() <= MAX_ITEMS {
+                    match list.next_element()? {
+                        Some(entry) => entries.push(entry),
+                        None => {
+                            let count = entries.len();
+                            return Ok(Entries(entries, count));
+                        }
+                    }
+                }
+                let mut count = entries.len();
+                while list.next_element::<serde::de::IgnoredAny>()?.is_some() {
+                    count += 1;
+                }
+                Ok(Entries(entries, count))
+            }
+        }
+        deserializer.deserialize_any(EntriesVisitor(PhantomData))
+    }
+}
+
 /// A map of a request in the order of its text; an absent one is empty.
 #[derive(Clone, Debug)]
 pub struct Members<'a, V>(pub Vec<(Text<'a>, V)>);

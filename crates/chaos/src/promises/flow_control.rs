@@ -1,10 +1,13 @@
 //! Caps and rates, of a queue and of its groups. The consumer deletes nothing, so the queue stays at its limit.
+//!
+//! The limits are set on a backlog that is spread. Then a purge narrows the queue and a redrive widens it, again and again.
 
 use std::collections::VecDeque;
 use std::ops::Range;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
+use tokio::time::sleep;
 
 use super::context::{Context, MARKER, PERIOD, Queue, retry};
 use crate::report::Tally;
@@ -15,6 +18,13 @@ const OF_GROUP: u32 = 2;
 
 /// The visibility timeout, which outlasts a failover.
 const LEASE: Duration = Duration::from_secs(5);
+
+const SPREAD: &str = "Hikyaku.Spread";
+const WIDE: &str = "3";
+const FILL_REQUESTS: usize = 8;
+
+/// How long a backlog is kept. A purge succeeds only once a minute.
+const BACKLOG_LIFE: Duration = Duration::from_secs(12);
 
 /// The deliveries that are remembered.
 const WINDOW: usize = 30;
@@ -27,27 +37,85 @@ pub enum Limit {
 
 impl Limit {
     pub async fn create(self, context: &Context<'_>) -> anyhow::Result<Queue> {
-        let (name, option, unit) = match self {
-            Self::Cap => ("hikyaku-chaos-cap", "Hikyaku.MaxInFlight", ""),
-            Self::Rate => ("hikyaku-chaos-rate", "Hikyaku.Rate", "/1"),
+        let (option, unit) = match self {
+            Self::Cap => ("Hikyaku.MaxInFlight", ""),
+            Self::Rate => ("Hikyaku.Rate", "/1"),
         };
-        let attributes: [(&str, &str); 4] = [
-            (option, &format!("{OF_QUEUE}{unit}")),
-            (&format!("{option}PerGroup"), &format!("{OF_GROUP}{unit}")),
-            ("VisibilityTimeout", &LEASE.as_secs().to_string()),
-            // The messages are sent once, and a run can outlast the default of four days.
-            ("MessageRetentionPeriod", "1209600"),
-        ];
-        let mut queue = context.create_queue(name, &attributes).await?;
-        for group in ["a", "b", "c"].repeat(2) {
-            let entry = json!({ "MessageBody": MARKER, "MessageGroupId": group });
-            retry(async || queue.send(vec![entry.clone(); 10]).await).await?;
-        }
+        let mut queue = context
+            .create_queue(
+                self.name(),
+                &[("VisibilityTimeout", &LEASE.as_secs().to_string())],
+            )
+            .await?;
+        set(&mut queue, &[(SPREAD, WIDE.to_owned())]).await?;
+        fill(&mut queue).await?;
+        let per_group = format!("{option}PerGroup");
+        set(
+            &mut queue,
+            &[
+                (SPREAD, "1".to_owned()),
+                (option, format!("{OF_QUEUE}{unit}")),
+                (&per_group, format!("{OF_GROUP}{unit}")),
+            ],
+        )
+        .await?;
         Ok(queue)
     }
 
+    fn name(self) -> &'static str {
+        match self {
+            Self::Cap => "hikyaku-chaos-cap",
+            Self::Rate => "hikyaku-chaos-rate",
+        }
+    }
+
+    /// Replaces the backlog by dead letters from all partitions. Any step may fail, and is repeated in the next round.
+    async fn replace_backlog(self, context: &Context<'_>, url: &str) -> anyhow::Result<()> {
+        let mut queue = Queue {
+            url: url.to_owned(),
+            connection: context.connection(),
+        };
+        queue.connection.purge_queue(url).await.ok();
+        fill(&mut queue).await?;
+        let mut dead_letters = context
+            .create_queue(&format!("{}-dead", self.name()), &[])
+            .await?;
+        let dead_letter_arn = arn(&mut dead_letters).await?;
+        let policy =
+            json!({ "deadLetterTargetArn": dead_letter_arn, "maxReceiveCount": 1 }).to_string();
+        let name = format!("{}-source", self.name());
+        let url = queue
+            .connection
+            .create_queue(
+                &name,
+                &[
+                    (SPREAD, WIDE),
+                    ("VisibilityTimeout", "0"),
+                    ("RedrivePolicy", &policy),
+                ],
+            )
+            .await?;
+        let mut source = Queue {
+            url,
+            connection: context.connection(),
+        };
+        fill(&mut source).await?;
+        while !source.receive(10).await?.is_empty() {}
+        let redrive =
+            json!({ "SourceArn": dead_letter_arn, "DestinationArn": arn(&mut queue).await? });
+        queue
+            .connection
+            .call("StartMessageMoveTask", &redrive)
+            .await?;
+        Ok(())
+    }
+
     pub async fn run(self, context: &Context<'_>, mut queue: Queue) -> Tally {
-        let mut window = Window::new(self);
+        let (mut window, url) = (Window::new(self), queue.url.clone());
+        let replace = async || {
+            sleep(BACKLOG_LIFE).await;
+            self.replace_backlog(context, &url).await.ok();
+        };
         let step = async || {
             let start = context.now();
             for message in queue.receive(10).await.unwrap_or_default() {
@@ -55,7 +123,10 @@ impl Limit {
                 window.check(&group, start..context.now() + context.tolerance);
             }
         };
-        context.repeat(PERIOD, step).await;
+        tokio::join!(
+            context.repeat(PERIOD, step),
+            context.repeat(Duration::ZERO, replace)
+        );
         window.tally
     }
 
@@ -66,6 +137,35 @@ impl Limit {
             Self::Rate => Duration::from_secs(count.saturating_sub(size).into()) / size,
         }
     }
+}
+
+async fn set(queue: &mut Queue, attributes: &[(&str, String)]) -> anyhow::Result<()> {
+    retry(async || {
+        Ok(queue
+            .connection
+            .set_attributes(&queue.url, attributes)
+            .await?)
+    })
+    .await
+}
+
+/// Each request draws a partition.
+async fn fill(queue: &mut Queue) -> anyhow::Result<()> {
+    let entries =
+        ["a", "b", "c"].map(|group| json!({ "MessageBody": MARKER, "MessageGroupId": group }));
+    for _ in 0..FILL_REQUESTS {
+        retry(async || queue.send(entries.to_vec()).await).await?;
+    }
+    Ok(())
+}
+
+async fn arn(queue: &mut Queue) -> anyhow::Result<Value> {
+    Ok(queue
+        .connection
+        .attributes(&queue.url)
+        .await?
+        .remove("QueueArn")
+        .unwrap_or_default())
 }
 
 struct Window {

@@ -291,7 +291,15 @@ impl Lane<'_> {
                     .take(body.len())
                     .then_some(((item.number, message), body))
             });
-        let (messages, bodies): (Vec<_>, Vec<_>) = rendered.unzip();
+        let (mut messages, bodies): (Vec<_>, Vec<_>) = rendered.unzip();
+        if let Some(sealer) = &sealer {
+            for id in messages
+                .iter_mut()
+                .filter_map(|(_, message)| message.deduplication_id.as_mut())
+            {
+                sealer.hash(queue, id).map_err(|_| Stall::Key)?;
+            }
+        }
         match messages.is_empty() {
             true => Err(Stall::Unreadable),
             false => Ok((messages, bodies)),

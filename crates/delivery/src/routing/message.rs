@@ -31,6 +31,9 @@ pub(super) struct Recipient<'a> {
     pub message_group: Option<Cow<'a, str>>,
     #[serde(rename = "delay", skip_serializing_if = "Option::is_none")]
     pub delay_seconds: Option<u32>,
+    /// For a standard queue that deduplicates or debounces.
+    #[serde(rename = "deduplication", skip_serializing_if = "Option::is_none")]
+    pub deduplication_id: Option<Cow<'a, str>>,
     /// The attributes of its dead letter. Those for the error default to a rule's missing target.
     #[serde(rename = "attributes", skip_serializing_if = "BTreeMap::is_empty")]
     pub dead_letter_attributes: BTreeMap<Cow<'a, str>, Cow<'a, str>>,
@@ -85,7 +88,9 @@ pub(crate) fn for_queue<'a>(
         return Some((dead_letter(message, recipient, item.format)?, None));
     }
     message.message_group = recipient.message_group;
-    message.deduplication_id = is_fifo.then(|| message.id.to_string().into());
+    message.deduplication_id = is_fifo
+        .then(|| message.id.to_string().into())
+        .or(recipient.deduplication_id);
     Some((
         message,
         recipient

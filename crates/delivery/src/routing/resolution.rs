@@ -201,6 +201,7 @@ impl<'a> Resolution<'a> {
         if let Some(call) = delivery.call {
             message.attributes = call.queue_attributes()?;
             recipient.delay_seconds = call.delay_seconds(queue.is_fifo())?;
+            recipient.deduplication_id = call.deduplication_id(&queue)?.map(Cow::Borrowed);
         }
         if let Some(reason) = rejection(&queue, delivery, &message) {
             return Err(Fault::rejected(reason).into());

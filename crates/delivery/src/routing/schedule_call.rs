@@ -1,9 +1,11 @@
 //! What the delivery of a tick has beyond that of an event: further parameters, and another dead letter.
 
+use hikyaku_metadata::QueueRecord;
 use hikyaku_scheduler::invocation::Invocation;
 use hikyaku_scheduler::schedule::Schedule;
 use hikyaku_sns::request::{WireAttribute, WireMessage};
 use hikyaku_sqs::message::attributes::{MAX_ATTRIBUTES, MessageAttribute, MessageAttributes};
+use hikyaku_sqs::message::ids::DeduplicationId;
 
 use super::fault::Fault;
 use super::message::{ERROR_CODE, Recipient};
@@ -50,6 +52,19 @@ impl<'a> ScheduleCall<'a> {
             )),
             (seconds, _) => Ok(seconds.filter(|_| !is_fifo)),
         }
+    }
+
+    /// Its deduplication id, if the queue is a standard one that uses ids. On a FIFO queue, every tick arrives.
+    pub fn deduplication_id(self, queue: &QueueRecord) -> Result<Option<&'a str>, Fault> {
+        let id = self
+            .invocation
+            .deduplication_id
+            .as_deref()
+            .filter(|_| !queue.is_fifo() && queue.options().uses_deduplication_ids());
+        id.map(DeduplicationId::parse)
+            .transpose()
+            .map_err(|error| Fault::rejected(&error.message))?;
+        Ok(id)
     }
 
     /// Its attributes, if a queue accepts them.

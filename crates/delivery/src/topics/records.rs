@@ -16,6 +16,7 @@ use hikyaku_sns::message::TopicFacts;
 use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use hikyaku_sns::topic_attributes::check_on_full_subscriber;
 use hikyaku_sns::topic_attributes::{ON_FULL_SUBSCRIBER, SKIP, STORED, TopicAttributes};
+use hikyaku_sqs::queue_attributes::option_tags::near_miss;
 
 use crate::webhooks::endpoint::redacted;
 
@@ -88,6 +89,14 @@ pub fn skips_full_subscribers(node: &Node, source: &QueueRecord) -> bool {
 
 /// Checks the tag that sets `Hikyaku.OnFullSubscriber`, if it is among these. The error is for the client.
 pub async fn check_tags(node: &Node, tags: &BTreeMap<String, String>) -> Result<(), String> {
+    if let Some(key) = tags
+        .keys()
+        .find(|key| near_miss(key, [ON_FULL_SUBSCRIBER]).is_some())
+    {
+        return Err(format!(
+            "{key}: unknown option. Did you mean {ON_FULL_SUBSCRIBER}?"
+        ));
+    }
     let Some(value) = tags.get(ON_FULL_SUBSCRIBER) else {
         return Ok(());
     };

@@ -74,15 +74,23 @@ fn encode(item: &Item, stored: &StoredMessage<'_>, queue: &QueueRecord) -> (Send
         .message_group
         .as_deref()
         .filter(|_| item.purpose != Purpose::Buffer);
+    let options = queue.options();
+    // Replays and dead letters are meant to repeat a message.
+    let honours_id =
+        item.purpose == Purpose::Queue && !queue.is_fifo() && options.uses_deduplication_ids();
     let message = SendMessage {
         id: queue::MessageId(stored.id.0),
         size_bytes: size_bytes(stored),
         delay_ms: None,
         message_group: group.map(str::to_owned),
-        deduplication_id: None,
+        deduplication_id: stored
+            .deduplication_id
+            .as_deref()
+            .filter(|_| honours_id)
+            .map(str::to_owned),
         options: MessageOptions {
             is_replayed: item.purpose == Purpose::Replay,
-            ..of_delivered(&stored.attributes, queue.options())
+            ..of_delivered(&stored.attributes, options)
         },
     };
     (message, stored.encode())

@@ -92,7 +92,7 @@ pub(super) async fn describe(
         published: statistics.published,
         complete: statistics.is_complete
             && has_all_replays
-            && buffered.is_none_or(|it| it.is_complete),
+            && buffered.is_none_or(|numbers| numbers.is_complete()),
         subscriptions,
     })
 }

@@ -51,7 +51,7 @@ impl Handler for ListQueueNumbers {
                 paused: Some(record.descriptor.paused.queue),
                 paused_message_groups: Some(record.descriptor.paused.message_groups.clone()),
                 restoring_from: record.restoring_from(),
-                partitions: Some(record.descriptor.spread.len()),
+                partitions: Some(record.descriptor.visited().count()),
                 encrypted: Some(encrypted),
                 may_have_plaintext: Some(!has_always_encrypted),
             }
@@ -63,7 +63,9 @@ impl Handler for ListQueueNumbers {
                 .last()
                 .filter(|_| truncated)
                 .map(|it| it.name.clone()),
-            complete: numbers.is_complete,
+            complete: records
+                .iter()
+                .all(|record| numbers.covers(&record.descriptor)),
         })
     }
 }

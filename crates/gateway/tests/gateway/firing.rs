@@ -353,3 +353,23 @@ async fn a_tick_waits_until_all_its_copies_fit_and_blocks_no_other() {
     sleep(Duration::from_secs(20)).await;
     assert_eq!(fixture.drain(BOB, "q9").await.len(), 1);
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_queue_that_deduplicates_honours_the_id_of_a_tick() {
+    for (window, expected) in [("", 2), ("600", 1)] {
+        let fixture = Fixture::start().await;
+        let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
+        fixture.operate(ALICE, "SetQueueAttributes", json!({ "QueueUrl": QUEUE, "Attributes": { "Hikyaku.DeduplicationSeconds": window } })).await;
+        let tick_ms = group.in_seconds(3);
+        let url = format!("http://queues.example/{}/{QUEUE}", ALICE.tenant);
+        let mut schedule = group.every_minute(tick_ms);
+        schedule.target.arn = "arn:aws:scheduler:::aws-sdk:sqs:sendMessage".to_owned();
+        schedule.target.input = Some(
+            json!({ "QueueUrl": url, "MessageBody": "m", "MessageDeduplicationId": "daily" })
+                .to_string(),
+        );
+        group.put("one", &schedule).await;
+        group.sleep_until(tick_ms + MINUTE_MS + 2_000).await;
+        assert_eq!(group.drain().await.len(), expected);
+    }
+}

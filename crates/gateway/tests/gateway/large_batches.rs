@@ -264,3 +264,26 @@ async fn a_batch_above_the_burst_of_a_node_leaves_debt() {
     let (_server, mut client, url) = start(setup).await;
     assert_counts_as_ten_requests(&mut client, SEND, numbered(&url, 100)).await;
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn more_entries_than_the_largest_batch_get_the_documented_error() {
+    let (_server, mut client, url) = start(Setup::default()).await;
+    for (action, count) in [(SEND, 1_001), (CHANGE, 1_001), (DELETE, 2_500)] {
+        let (_, code, message) = client.refused(action, numbered(&url, count)).await;
+        assert_eq!(code, "AWS.SimpleQueueService.TooManyEntriesInBatchRequest");
+        assert!(
+            message.ends_with(&format!("You have sent {count}.")),
+            "{message}"
+        );
+
+        let entries =
+            (1..=count).map(|number| format!("&{action}RequestEntry.{number}.Id={number}"));
+        let form = format!(
+            "Action={action}&QueueUrl={url}{}",
+            String::from_iter(entries)
+        );
+        let request =
+            http::Request::post("/").header("Content-Type", "application/x-www-form-urlencoded");
+        assert!(client.send(request, form).await.body.contains(&message));
+    }
+}

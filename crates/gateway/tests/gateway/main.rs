@@ -14,6 +14,7 @@ mod guards;
 mod harness;
 mod large_batches;
 mod limits;
+mod limits_across_partitions;
 mod memory_pressure;
 mod message_metrics;
 mod messages;

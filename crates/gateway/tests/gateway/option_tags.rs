@@ -91,12 +91,32 @@ async fn an_attribute_cannot_contradict_a_tag() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_miscased_name_or_one_tag_too_many_sets_nothing() {
+async fn a_misspelt_name_or_one_tag_too_many_sets_nothing() {
     let (_server, mut client, url) = start(json!({})).await;
-    let (_, _, message) = client
-        .refused("TagQueue", tag(&url, "Hikyaku.MaxInflight", "5"))
-        .await;
-    assert_eq!(message, "Unknown Attribute Hikyaku.MaxInflight.");
+    for (key, option) in [
+        ("Hikyaku.MaxInflight", CAP),
+        ("Hikyaku.MaxInFlightPerGrup", GROUP_CAP),
+        ("hikyaku/max_in_flight", CAP),
+        ("Hikyaku.Rtae", RATE),
+    ] {
+        for (action, request) in [
+            ("TagQueue", tag(&url, key, "5")),
+            (
+                "CreateQueue",
+                json!({ "QueueName": "new", "tags": { key: "5" } }),
+            ),
+        ] {
+            let (_, _, message) = client.refused(action, request).await;
+            assert_eq!(
+                message,
+                format!("Unknown Attribute {key}. Did you mean {option}?")
+            );
+        }
+    }
+    for key in ["MaxInFlight", "hikyaku.name", "Hikyaku.Role"] {
+        client.act("TagQueue", tag(&url, key, "5")).await;
+        client.act("UntagQueue", untag(&url, key)).await;
+    }
     let others: Value = (0..50)
         .map(|number| (format!("Hikyaku.{number}"), ""))
         .collect();

@@ -1,6 +1,6 @@
 //! `ChangeMessageVisibilityBatch`: sets the visibility timeouts of several messages in flight.
 
-use hikyaku_aws::protocol::members::{Items, Text};
+use hikyaku_aws::protocol::members::{Entries, Text};
 use serde::Deserialize;
 
 use super::change_message_visibility::{VisibilityChange, WireChange};
@@ -16,7 +16,7 @@ pub struct WireChangeMessageVisibilityBatch<'a> {
     #[serde(borrow)]
     queue_url: Option<Text<'a>>,
     #[serde(borrow, default)]
-    entries: Items<WireChange<'a>>,
+    entries: Entries<WireChange<'a>>,
 }
 
 has_queue_url!(WireChangeMessageVisibilityBatch);
@@ -36,6 +36,7 @@ impl ChangeMessageVisibilityBatch<'_> {
             "ChangeMessageVisibilityBatchRequestEntry",
             facts.options.batch_size(),
             ids,
+            self.members.entries.1,
         )?;
         let checked = entries.iter().map(WireChange::check);
         Ok(ids

@@ -1,6 +1,6 @@
 //! `DeleteMessageBatch`: deletes several received messages.
 
-use hikyaku_aws::protocol::members::{Items, Text, required};
+use hikyaku_aws::protocol::members::{Entries, Text, required};
 use serde::Deserialize;
 
 use crate::batch::{BatchEntry, BatchResponse, BatchSuccess, check_ids};
@@ -15,7 +15,7 @@ pub struct WireDeleteMessageBatch<'a> {
     #[serde(borrow)]
     queue_url: Option<Text<'a>>,
     #[serde(borrow, default)]
-    entries: Items<WireEntry<'a>>,
+    entries: Entries<WireEntry<'a>>,
 }
 
 has_queue_url!(WireDeleteMessageBatch);
@@ -41,6 +41,7 @@ impl DeleteMessageBatch<'_> {
             "DeleteMessageBatchRequestEntry",
             facts.options.batch_size(),
             ids,
+            self.members.entries.1,
         )?;
         let checked = entries
             .iter()

@@ -1,6 +1,6 @@
 //! `SendMessageBatch`: sends several messages, in their order on FIFO queues.
 
-use hikyaku_aws::protocol::members::{Items, Text};
+use hikyaku_aws::protocol::members::{Entries, Text};
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Serialize, Serializer};
 
@@ -24,7 +24,7 @@ pub struct WireSendMessageBatch<'a> {
     #[serde(borrow)]
     queue_url: Option<Text<'a>>,
     #[serde(borrow, default)]
-    entries: Items<WireMessage<'a>>,
+    entries: Entries<WireMessage<'a>>,
 }
 
 has_queue_url!(WireSendMessageBatch);
@@ -44,6 +44,7 @@ impl SendMessageBatch<'_> {
             "SendMessageBatchRequestEntry",
             facts.options.batch_size(),
             ids,
+            self.members.entries.1,
         )?;
         self.check_total_size()?;
         self.check_trace_header()?;

@@ -35,7 +35,8 @@ impl<'a> MessageGroupId<'a> {
 }
 
 impl<'a> DeduplicationId<'a> {
-    pub(crate) fn parse(id: &'a str) -> Result<Self, SqsError> {
+    /// Checks the id of a request.
+    pub fn parse(id: &'a str) -> Result<Self, SqsError> {
         check("MessageDeduplicationId", id).map(Self)
     }
 

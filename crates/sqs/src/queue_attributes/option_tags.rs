@@ -9,9 +9,11 @@ use super::QueueAttributes;
 use super::changes::AttributeChanges;
 use super::table::QueueAttributeName as Name;
 use super::values::Value;
-use crate::error::SqsError;
+use crate::error::{ErrorCode, SqsError};
 
 type TagMap = BTreeMap<String, String>;
+
+const LETTERS_PER_TYPING_ERROR: usize = 9;
 
 /// The option that a tag with this key sets.
 #[must_use]
@@ -19,13 +21,40 @@ pub fn option_of(key: &str) -> Option<Name> {
     Name::options().find(|name| name.as_str() == key)
 }
 
+/// The option that a tag's key nearly names. Such a tag would silently set nothing.
+#[must_use]
+pub fn misspelt_option(key: &str) -> Option<&'static str> {
+    near_miss(key, Name::options().map(Name::as_str))
+}
+
+/// The name that a key differs from only in case, punctuation, or a typing error for every nine letters; `None` if it is among the names.
+#[must_use]
+pub fn near_miss(key: &str, names: impl IntoIterator<Item = &'static str>) -> Option<&'static str> {
+    let letters = |text: &str| {
+        text.replace(|character: char| !character.is_alphanumeric(), "")
+            .to_lowercase()
+    };
+    let given = letters(key);
+    let close = names.into_iter().filter_map(|name| {
+        let wanted = letters(name);
+        let distance = strsim::osa_distance(&given, &wanted);
+        (distance <= wanted.len() / LETTERS_PER_TYPING_ERROR).then_some((distance, name))
+    });
+    close
+        .min()
+        .map(|(_, name)| name)
+        .filter(|name| *name != key)
+}
+
 /// The changes of options that writing these tags makes.
 pub fn changes_of(tags: &TagMap) -> Result<AttributeChanges, SqsError> {
     let mut pairs = Vec::new();
     for (key, value) in tags {
-        // A name in the wrong case fails as an unknown attribute, instead of silently setting no limit.
-        if Name::options().any(|name| name.as_str().eq_ignore_ascii_case(key)) {
+        if option_of(key).is_some() {
             pairs.push((key.as_str(), value.as_str()));
+        } else if let Some(option) = misspelt_option(key) {
+            let message = format!("Unknown Attribute {key}. Did you mean {option}?");
+            return Err(SqsError::new(ErrorCode::InvalidAttributeName, message));
         }
     }
     AttributeChanges::parse(pairs)

@@ -40,7 +40,7 @@ pub(super) async fn send(
         let unsent = &messages[outcomes.len()..];
         let size = fitting(&unsent[..size_max.min(unsent.len())]);
         let batch = &unsent[..size];
-        let entries = batch.iter().map(|message| entry(message, queue.is_fifo()));
+        let entries = batch.iter().map(|message| entry(message, queue));
         let request = queue.batch("SendMessageBatch", entries);
         let mut is_tolerated = until_rejected();
         let is_too_many =
@@ -82,7 +82,8 @@ fn is_about_content(error: &CallError) -> bool {
             .any(|code| error.code().contains(code))
 }
 
-fn entry(message: &Message, is_fifo: bool) -> Value {
+fn entry(message: &Message, queue: &Queue) -> Value {
+    let (is_fifo, settings) = (queue.is_fifo(), queue.settings());
     let mut entry = json!({ "MessageBody": message.body });
     for (name, attribute) in &message.message_attributes {
         let data_type = &attribute.data_type;
@@ -108,6 +109,12 @@ fn entry(message: &Message, is_fifo: bool) -> Value {
     } else {
         // The message has had its delay in the source.
         entry["DelaySeconds"] = 0.into();
+        let own_id = message
+            .attribute("MessageDeduplicationId")
+            .filter(|_| settings.deduplicates || settings.debounces);
+        if let Some(id) = own_id.or(settings.deduplicates.then_some(id)) {
+            entry["MessageDeduplicationId"] = id.into();
+        }
     }
     entry
 }

@@ -137,13 +137,17 @@ impl<'f, A: ApiAction> Node<'f, A> {
 
     /// The numbered nodes under this one, in the order of their numbers.
     fn numbered(&self) -> Result<Vec<Self>, Refused> {
+        // A batch action has its own error for too many entries.
+        let is_batch = self.name.name.ends_with("BatchRequestEntry");
         let mut found: Vec<(usize, &'f str)> = Vec::new();
         for parameter in self.below {
             let segment = self.rest(parameter).split('.').next().unwrap_or_default();
             if found.last().is_some_and(|(_, last)| *last == segment) {
                 continue;
             }
-            let index = parse_index(segment).ok_or_else(|| Refused::index(&parameter.name))?;
+            let index = parse_index(segment)
+                .filter(|index| is_batch || *index <= MAX_ITEMS)
+                .ok_or_else(|| Refused::index(&parameter.name))?;
             found.push((index, segment));
         }
         found.sort_unstable();
@@ -179,8 +183,7 @@ impl<'f, A: ApiAction> Node<'f, A> {
 /// An index as SDKs write it: digits without a leading zero.
 fn parse_index(segment: &str) -> Option<usize> {
     let digits = segment.bytes().all(|byte| byte.is_ascii_digit()) && !segment.starts_with('0');
-    let index = segment.parse().ok().filter(|_| digits);
-    index.filter(|index| (1..=MAX_ITEMS).contains(index))
+    segment.parse().ok().filter(|_| digits)
 }
 
 impl<'de, A: ApiAction> Deserializer<'de> for Node<'de, A> {
@@ -231,9 +234,13 @@ impl<'de, A: ApiAction> Deserializer<'de> for Node<'de, A> {
         })
     }
 
+    fn deserialize_ignored_any<V: Visitor<'de>>(self, visitor: V) -> Result<V::Value, Refused> {
+        visitor.visit_unit()
+    }
+
     forward_to_deserialize_any! {
         bool i8 i16 i32 i128 u8 u16 u32 u64 u128 f32 f64 char str string bytes byte_buf unit
-        unit_struct newtype_struct seq tuple tuple_struct map enum identifier ignored_any
+        unit_struct newtype_struct seq tuple tuple_struct map enum identifier
     }
 }
 

@@ -21,16 +21,10 @@ use serde_json::json;
 /// Stops at the first error. Applying the file again resumes from there.
 pub async fn execute(sqs: &mut impl Sqs, file: &QueueFile, plan: &Plan) -> anyhow::Result<()> {
     let stopped = |name: &str| format!("stopped at {}", file.position(name, ""));
-    for (name, diff) in &plan.queues {
-        if let Some(attributes) = &diff.create {
-            let mut input = json!({ "QueueName": name, "Attributes": attributes });
-            if !diff.tags.early.is_empty() {
-                input["tags"] = json!(diff.tags.early);
-            }
-            sqs.call("CreateQueue", &input)
-                .await
-                .with_context(|| stopped(name))?;
-        }
+    for (name, redrive) in plan.creations() {
+        create(sqs, name, &plan.queues[name], redrive)
+            .await
+            .with_context(|| stopped(name))?;
     }
     for (name, diff) in &plan.queues {
         update(sqs, name, diff)
@@ -84,6 +78,22 @@ pub async fn execute(sqs: &mut impl Sqs, file: &QueueFile, plan: &Plan) -> anyho
     Ok(())
 }
 
+async fn create(
+    sqs: &mut impl Sqs,
+    name: &str,
+    diff: &QueueDiff,
+    redrive: Option<&Redrive>,
+) -> anyhow::Result<()> {
+    let mut input = json!({ "QueueName": name, "Attributes": diff.create });
+    if let Some(redrive) = redrive {
+        input["Attributes"]["RedrivePolicy"] = policy_of(sqs, redrive).await?.into();
+    }
+    if !diff.tags.early.is_empty() {
+        input["tags"] = json!(diff.tags.early);
+    }
+    sqs.call("CreateQueue", &input).await.map(drop)
+}
+
 async fn update(sqs: &mut impl Sqs, name: &str, diff: &QueueDiff) -> anyhow::Result<()> {
     if !diff.tags.remove.is_empty() {
         let input = json!({ "QueueUrl": name, "TagKeys": diff.tags.remove });
@@ -107,13 +117,8 @@ async fn tag(sqs: &mut impl Sqs, name: &str, tags: &Strings) -> anyhow::Result<(
     Ok(())
 }
 
-async fn set_redrive(
-    sqs: &mut impl Sqs,
-    name: &str,
-    redrive: &Redrive,
-    mut attributes: Strings,
-) -> anyhow::Result<()> {
-    let policy = match redrive {
+async fn policy_of(sqs: &mut impl Sqs, redrive: &Redrive) -> anyhow::Result<String> {
+    Ok(match redrive {
         Redrive::Policy(policy) => policy.clone(),
         Redrive::Target(target, receives) => {
             let input = json!({ "QueueUrl": target, "AttributeNames": ["QueueArn"] });
@@ -121,8 +126,16 @@ async fn set_redrive(
             let arn = &output["Attributes"]["QueueArn"];
             json!({ "deadLetterTargetArn": arn, "maxReceiveCount": receives }).to_string()
         }
-    };
-    attributes.insert("RedrivePolicy".to_owned(), policy);
+    })
+}
+
+async fn set_redrive(
+    sqs: &mut impl Sqs,
+    name: &str,
+    redrive: &Redrive,
+    mut attributes: Strings,
+) -> anyhow::Result<()> {
+    attributes.insert("RedrivePolicy".to_owned(), policy_of(sqs, redrive).await?);
     let input = json!({ "QueueUrl": name, "Attributes": attributes });
     sqs.call("SetQueueAttributes", &input).await.map(drop)
 }

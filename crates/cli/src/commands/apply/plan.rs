@@ -128,6 +128,38 @@ impl Plan {
             .collect()
     }
 
+    /// The new queues, each after its dead-letter queue. One that is created with its redrive policy is placed beside that queue. It
+    /// gets the policy later instead in a cycle, or if the dead-letter queue has yet to admit it.
+    pub fn creations(&self) -> Vec<(&str, Option<&Redrive>)> {
+        let new = self.queues.iter().filter(|(_, diff)| diff.create.is_some());
+        let mut waiting: BTreeMap<&str, &QueueDiff> =
+            new.map(|(name, diff)| (name.as_str(), diff)).collect();
+        let target_of =
+            |diff: &QueueDiff| Some(diff.result.redrive_policy()?.target().name.to_string());
+        let mut creations = Vec::new();
+        while let Some(mut next) = waiting.pop_first() {
+            let mut chain = vec![next];
+            while let Some(target) =
+                target_of(next.1).and_then(|target| waiting.remove_entry(&*target))
+            {
+                chain.push(target);
+                next = target;
+            }
+            while let Some((name, diff)) = chain.pop() {
+                let is_ready = target_of(diff).is_some_and(|target| {
+                    let is_pending =
+                        target == name || chain.iter().any(|(source, _)| *source == target);
+                    let changes_sources = |target: &QueueDiff| {
+                        target.create.is_none() && target.set.contains_key(ALLOW_POLICY)
+                    };
+                    !is_pending && !self.queues.get(&target).is_some_and(changes_sources)
+                });
+                creations.push((name, diff.redrive.as_ref().filter(|_| is_ready)));
+            }
+        }
+        creations
+    }
+
     /// Settings that the file omits and that stay.
     pub fn omitted(&self) -> impl Iterator<Item = &Change> {
         let topics = self.topics.declared.iter().flat_map(|diff| &diff.omitted);

@@ -226,6 +226,26 @@ fn a_tag_that_never_set_its_option_is_not_written_again() {
     assert_eq!(apply(&mut tenant, &file, PRUNE_ALL).changes(), []);
 }
 
+#[test]
+fn a_new_queue_is_created_after_its_dead_letter_queue_and_with_its_policy() {
+    let file = "[a]\nDeadLetterQueue = 'b'\n[b]\nDeadLetterQueue = 'c'\n[c]\n[x]\nDeadLetterQueue = 'y'\n[y]\nDeadLetterQueue = 'x'\n";
+    let plan = apply(&mut Tenant::default(), file, PRUNE_ALL);
+    let creations = plan
+        .creations()
+        .into_iter()
+        .map(|(name, redrive)| (name, redrive.is_some()));
+    assert_eq!(
+        Vec::from_iter(creations),
+        [
+            ("c", false),
+            ("b", true),
+            ("a", true),
+            ("y", false),
+            ("x", true)
+        ]
+    );
+}
+
 const FRAGMENTS: &[&str] = &[
     "[jobs]",
     "[jobs.fifo]",

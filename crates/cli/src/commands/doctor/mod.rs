@@ -7,6 +7,7 @@ mod configuration;
 mod endpoint;
 mod port;
 mod report;
+mod tags;
 mod targets;
 mod zones;
 
@@ -92,6 +93,7 @@ impl Doctor {
             // Its lists would wait for missing leaders.
             if survey.current && survey.groups.iter().all(|group| group.leader.is_some()) {
                 targets::check(&mut connection, &mut report).await;
+                tags::check(&mut connection, &mut report).await;
             }
         }
         if let Some(url) = url {

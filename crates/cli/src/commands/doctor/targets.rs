@@ -231,7 +231,7 @@ async fn access(connection: &mut Connection, target: &str) -> anyhow::Result<Opt
 }
 
 /// `None` if the tenant or the resource does not exist.
-fn unless_absent<T>(result: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
+pub(super) fn unless_absent<T>(result: anyhow::Result<T>) -> anyhow::Result<Option<T>> {
     let is_absent = |error: &anyhow::Error| {
         Rejected::is(error, Code::NotFound)
             || ["QueueDoesNotExist", "ResourceNotFoundException"]

@@ -367,6 +367,12 @@ async fn end(args: &TenantArgs, sure: Sure, action: &str) -> anyhow::Result<()> 
     queues.run(action, &input).await.map(drop)
 }
 
+/// The reasons of a redrive that has skipped messages.
+const SOURCE_FAILURES: [&str; 2] = [
+    "CouldNotDetermineMessageSource",
+    "AWS.SimpleQueueService.NonExistentQueue",
+];
+
 async fn redrive(
     args: &TenantArgs,
     queue: &str,
@@ -406,6 +412,14 @@ async fn redrive(
             status => {
                 let reason = task["FailureReason"].as_str();
                 let reason = reason.or(status).unwrap_or("the task no longer exists");
+                let left = all
+                    .unwrap_or_default()
+                    .saturating_sub(moved.unwrap_or_default());
+                if task["DestinationArn"].is_null() && SOURCE_FAILURES.contains(&reason) {
+                    bail!(
+                        "the redrive ended with {progress}: {reason}; the {left} left have no source queue, or it was deleted: move them with `hikyaku queue redrive {queue} --to QUEUE`"
+                    );
+                }
                 bail!("the redrive stopped with {progress}: {reason}");
             }
         }

@@ -5,6 +5,7 @@ mod archive;
 mod backlog;
 mod fair_shares;
 pub mod fixture;
+mod flow_control;
 mod json_responses;
 mod limits;
 mod observability;

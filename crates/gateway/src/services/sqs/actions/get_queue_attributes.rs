@@ -43,10 +43,10 @@ pub(super) async fn run(
     Ok(call.answer(&GetQueueAttributesResponse { attributes }))
 }
 
-/// Fails while a partition leader does not respond: an autoscaler would take zeros for an idle queue.
+/// Fails while the leader of one of its partitions does not respond: an autoscaler would take zeros for an idle queue.
 async fn traffic_of(queue: QueueId, call: &Call<'_>) -> Result<Traffic, SqsError> {
     let mut all = call.node.numbers_of_queues(&[queue]).await;
-    if !all.is_complete {
+    if !all.is_complete() {
         return Err(SqsError::service_unavailable());
     }
     let numbers = all.queues.remove(&queue).unwrap_or_default();

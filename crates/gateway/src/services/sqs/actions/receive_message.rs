@@ -8,6 +8,7 @@ use std::time::Duration;
 use hikyaku_cluster::{Consumer, ReceiveError, ReceiveRequest, Received, RequestClass};
 use hikyaku_delivery::cpu_bound;
 use hikyaku_metadata::QueueRecord;
+use hikyaku_sns::policy::SERVICE_PRINCIPAL;
 use hikyaku_sqs::actions::receive_message::{
     CheckedReceive, Delivery, ReceiveMessage, ReceiveMessageResponse, ReceivedMessage,
 };
@@ -39,7 +40,7 @@ pub(super) async fn run(request: ReceiveMessage<'_>, call: &Call<'_>) -> Result<
         let messages = received
             .iter_mut()
             .zip(&sources)
-            .filter_map(|(message, source)| present(message, source.as_ref(), &receive))
+            .filter_map(|(message, source)| present(message, source.as_ref(), &queue, &receive))
             .inspect(|message| call.tally.received(message.size_bytes()))
             .collect();
         call.answer(&ReceiveMessageResponse { messages })
@@ -105,6 +106,7 @@ fn source_of(message: &Received, queue: &QueueRecord, call: &Call<'_>) -> Option
 fn present<'m>(
     message: &'m mut Received,
     source: Option<&'m QueueArn>,
+    queue: &QueueRecord,
     receive: &CheckedReceive<'_>,
 ) -> Option<ReceivedMessage<'m>> {
     let mut stored = match StoredMessage::decode(&message.body) {
@@ -116,6 +118,19 @@ fn present<'m>(
     };
     if let Some(redriven) = message.redriven {
         stored.id = MessageId(redriven.id(hikyaku_queue::MessageId(stored.id.0)).0);
+    }
+    // On SQS, the ids of a FIFO topic do not reach a standard queue.
+    if stored.deduplication_id.is_some()
+        && stored.sender_id == SERVICE_PRINCIPAL
+        && !queue.is_fifo()
+    {
+        let options = queue.options();
+        stored
+            .message_group
+            .take_if(|_| !options.limits.is_per_group());
+        stored
+            .deduplication_id
+            .take_if(|_| !options.uses_deduplication_ids());
     }
     let moved = source.is_some() || message.redriven.is_some();
     if moved && stored.deduplication_id.is_some() {

@@ -74,6 +74,7 @@ pub(super) fn refusal(message: &CheckedMessage<'_>, error: SendError) -> SqsErro
         SendError::NoMessageGroup => SqsError::missing_parameter("MessageGroupId"),
         SendError::NoDeduplicationId => SqsError::missing_deduplication_id(),
         SendError::TooManyGroups => SqsError::too_many_message_groups(),
+        SendError::EarlierMessageFailed => SqsError::earlier_entry_failed(),
         SendError::DelayOnFifo => {
             SqsError::delay_on_fifo(message.delay.map_or(0, |delay| delay.seconds()))
         }

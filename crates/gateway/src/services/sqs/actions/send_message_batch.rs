@@ -1,5 +1,7 @@
 //! `SendMessageBatch`: sends several messages to a queue, those of one message group in their order.
 
+use std::collections::BTreeMap;
+
 use hikyaku_cluster::{RequestClass, SendFailure, draw_uuids};
 use hikyaku_sqs::actions::send_message_batch::{
     SendMessageBatch, SendMessageBatchResponse, SendMessageBatchSuccess,
@@ -25,7 +27,7 @@ pub(super) async fn run(
     let mut entries = request.check(facts_of(&queue))?;
     count_batch(call, &queue, RequestClass::Send, entries.len());
     let room = storage_quota::admit(call, &queue, &valid(&entries)).await;
-    refuse(&mut entries, room);
+    refuse(&mut entries, room, queue.is_fifo());
     let valid = valid(&entries).into_iter();
     let messages = valid
         .zip(draw_uuids(call.node.entropy(), entries.len()))
@@ -70,11 +72,21 @@ fn valid<'a>(entries: &'a [Entry<'_>]) -> Vec<&'a CheckedMessage<'a>> {
     valid.flatten().collect()
 }
 
-/// Refuses the valid entries whose messages exceed the storage quota.
-fn refuse(entries: &mut [Entry<'_>], room: Vec<Result<(), QuotaExceeded>>) {
+/// Refuses the valid entries whose messages exceed the storage quota, and on a FIFO queue the rest of their groups.
+fn refuse(entries: &mut [Entry<'_>], room: Vec<Result<(), QuotaExceeded>>, is_fifo: bool) {
+    let mut failed_groups = BTreeMap::new();
     let valid = entries.iter_mut().filter(|entry| entry.checked.is_ok());
     for (entry, room) in valid.zip(room) {
-        if let Err(full) = room {
+        let group = entry
+            .checked
+            .as_ref()
+            .ok()
+            .filter(|_| is_fifo)
+            .and_then(|message| message.message_group.as_ref());
+        let group = group.map(|group| group.as_str());
+        let earlier = group.and_then(|group| failed_groups.get(group)).copied();
+        if let Some(full) = room.err().or(earlier) {
+            failed_groups.extend(group.map(|group| (group.to_owned(), full)));
             entry.checked = Err(full.into());
         }
     }
