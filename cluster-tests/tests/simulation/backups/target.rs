@@ -7,6 +7,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use super::source::BALLAST_MESSAGES;
+use crate::queues::VISIBILITY_TIMEOUT;
 use futures_util::future::join_all;
 use hikyaku_backup::{Backup, Pace, Repository, RestoreOptions, Selection, restore};
 use hikyaku_cluster_tests::requests::queue_url;
@@ -28,6 +29,9 @@ const START_MS: Range<u64> = 1_000..12_000;
 /// How often a restore is dropped, as if its command were killed, and after how long.
 const INTERRUPTIONS: Range<u32> = 0..3;
 const INTERRUPTION_MS: Range<u64> = 100..1_500;
+
+/// Less than two receives ask for.
+const RESTORED_CAP: usize = 15;
 
 /// Returns the messages of each backup in the order of their delivery.
 pub async fn run(client: Client, mut admin: Admin, source: &Source) -> Vec<Vec<usize>> {
@@ -68,7 +72,7 @@ impl Restore<'_> {
         if self.prefix.is_none() {
             timers::check_restored(&mut self.client).await;
         }
-        self.remove_redrive_policy().await;
+        self.reconfigure_standard_queue().await;
         let delivered = join_all(Flow::ALL.map(|flow| self.drain(flow))).await;
         for ((flow, ledger), restored) in Flow::ALL.iter().zip(&source.ledgers).zip(&delivered) {
             let violations = ledger.violations(period, restored);
@@ -126,10 +130,11 @@ impl Restore<'_> {
         restore_fully(self.repository, self.backup, &mut self.admin, options).await;
     }
 
-    /// Otherwise receives without a response would move messages to the dead-letter queue of another backup.
-    async fn remove_redrive_policy(&mut self) {
+    /// Caps it, with its restored backlog on all partitions. Removes its redrive policy, or receives without a response would move
+    /// messages to the dead-letter queue of another backup.
+    async fn reconfigure_standard_queue(&mut self) {
         let url = queue_url(&self.name(Flow::Standard.queues()[0]));
-        let request = json!({ "QueueUrl": url, "Attributes": { "RedrivePolicy": "" } });
+        let request = json!({ "QueueUrl": url, "Attributes": { "RedrivePolicy": "", "Hikyaku.Spread": "", "Hikyaku.MaxInFlight": RESTORED_CAP.to_string() } });
         let remove = async || self.client.call("SetQueueAttributes", &request).await;
         retry(&url, remove).await;
     }
@@ -141,7 +146,16 @@ impl Restore<'_> {
             let url = queue_url(&self.name(queue));
             let (mut retry, mut receive_counts) = (Retry::new(&url), BTreeMap::new());
             loop {
-                let received = client.receive(&url, 10).await.unwrap_or_default();
+                let began = client.now();
+                let mut received = client.receive(&url, 10).await.unwrap_or_default();
+                if flow == Flow::Standard && *queue == flow.queues()[0] {
+                    received.extend(client.receive(&url, 10).await.unwrap_or_default());
+                    let may_have_timed_out = client.now() > began + VISIBILITY_TIMEOUT / 2;
+                    assert!(
+                        received.len() <= RESTORED_CAP || may_have_timed_out,
+                        "{url} exceeds its cap: {received:?}"
+                    );
+                }
                 if received.is_empty() && client.is_empty(&url).await {
                     break;
                 }
@@ -153,7 +167,9 @@ impl Restore<'_> {
                         delivered.push(flow.number(message));
                     }
                 }
-                client.delete(&url, &received).await;
+                for batch in received.chunks(10) {
+                    client.delete(&url, batch).await;
+                }
                 retry.after("it is not empty").await;
             }
         }

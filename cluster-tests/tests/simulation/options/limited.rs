@@ -8,11 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::time::sleep;
 
 use super::client::{Client, Message, Received};
 use crate::queues::VISIBILITY_TIMEOUT;
+use crate::retry::retry;
 
 /// The limits of a queue, or of each of its groups.
 #[derive(Debug, Clone, Copy, Default)]
@@ -27,6 +28,7 @@ pub struct LimitedQueue {
     pub url: String,
     /// How often the consumers release a body before they delete it.
     pub failures: BTreeMap<&'static str, usize>,
+    deduplicates: bool,
     of_queue: Limits,
     of_group: Limits,
     /// How far the cluster's clocks may be from the true time.
@@ -56,6 +58,19 @@ pub fn numbered(numbers: Range<usize>, groups: usize) -> Vec<Message> {
     numbers.map(message).collect()
 }
 
+fn attributes_of(of_queue: Limits, of_group: Limits) -> Value {
+    let mut attributes = json!({});
+    for (scope, limits) in [("", of_queue), ("PerGroup", of_group)] {
+        if let Some(cap) = limits.in_flight {
+            attributes[format!("Hikyaku.MaxInFlight{scope}")] = json!(cap.to_string());
+        }
+        if let Some(count) = limits.per_second {
+            attributes[format!("Hikyaku.Rate{scope}")] = json!(format!("{count}/1"));
+        }
+    }
+    attributes
+}
+
 impl LimitedQueue {
     pub async fn create(
         client: &mut Client,
@@ -64,17 +79,39 @@ impl LimitedQueue {
         of_group: Limits,
         tolerance: Duration,
     ) -> Self {
-        let mut attributes = json!({ "Hikyaku.DeduplicationSeconds": "3600" });
-        for (scope, limits) in [("", of_queue), ("PerGroup", of_group)] {
-            if let Some(cap) = limits.in_flight {
-                attributes[format!("Hikyaku.MaxInFlight{scope}")] = json!(cap.to_string());
-            }
-            if let Some(count) = limits.per_second {
-                attributes[format!("Hikyaku.Rate{scope}")] = json!(format!("{count}/1"));
-            }
-        }
+        let mut attributes = attributes_of(of_queue, of_group);
+        attributes["Hikyaku.DeduplicationSeconds"] = json!("3600");
+        let url = client.create_queue(name, attributes).await;
         Self {
-            url: client.create_queue(name, attributes).await,
+            deduplicates: true,
+            ..Self::at(url, of_queue, of_group, tolerance)
+        }
+    }
+
+    /// Sets the limits on an existing queue, which narrows a standard one.
+    pub async fn limit(
+        client: &mut Client,
+        url: String,
+        of_queue: Limits,
+        of_group: Limits,
+        tolerance: Duration,
+    ) -> Self {
+        let mut attributes = attributes_of(of_queue, of_group);
+        if !url.ends_with(".fifo") {
+            attributes["Hikyaku.Spread"] = json!("");
+        }
+        let request = json!({ "QueueUrl": url, "Attributes": attributes });
+        retry(&url, async || {
+            client.call("SetQueueAttributes", &request).await
+        })
+        .await;
+        Self::at(url, of_queue, of_group, tolerance)
+    }
+
+    fn at(url: String, of_queue: Limits, of_group: Limits, tolerance: Duration) -> Self {
+        Self {
+            url,
+            deduplicates: false,
             failures: BTreeMap::new(),
             of_queue,
             of_group,
@@ -155,7 +192,9 @@ impl LimitedQueue {
             .insert(body.clone(), message.id.clone());
         // Failed messages are redriven, which gives them a new id.
         assert!(
-            !self.failures.is_empty() || earlier.is_none_or(|id| id == message.id),
+            !self.deduplicates
+                || !self.failures.is_empty()
+                || earlier.is_none_or(|id| id == message.id),
             "{message:?} entered {} twice",
             self.url
         );

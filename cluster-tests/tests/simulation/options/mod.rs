@@ -4,6 +4,7 @@ pub mod client;
 mod ledger;
 pub mod limited;
 mod limited_life_cycle;
+pub mod limited_partitions;
 pub mod replays;
 pub mod timed;
 pub mod workload;

@@ -14,6 +14,7 @@ use super::client::{Client, Message};
 use super::ledger::SHORT_TTL_SECONDS;
 use super::limited::{LimitedQueue, Limits, numbered};
 use super::limited_life_cycle;
+use super::limited_partitions;
 use super::replays::{Archive, History, consume};
 use super::timed::{ABANDONED, RETRIED, TimedQueue};
 use crate::retry::Retry;
@@ -66,6 +67,10 @@ pub async fn run(client: Client, seed: u64, applied: AppliedEntries) -> Schedule
     let queues = queues.map(|(name, drops)| timed(client.clone(), name, drops, rng.random()));
     let replays = (history(client.clone()), archive(client.clone()));
     let limited = limited(client.clone(), rng.random_bool(0.3));
+    let limited = join(
+        limited,
+        limited_partitions::run(client.clone(), seed.is_multiple_of(3), TOLERANCE),
+    );
     let life_cycle = async {
         let queue = create_limited(&mut client.clone(), "life-cycle", rng.random_bool(0.3)).await;
         limited_life_cycle::run(client.clone(), queue).await;

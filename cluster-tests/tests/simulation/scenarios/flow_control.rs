@@ -11,6 +11,7 @@ use tokio::time::sleep;
 use super::driver::{Driver, EVENTUALLY};
 use crate::options::client::Client;
 use crate::options::limited::{LimitedQueue, Limits, numbered};
+use crate::options::limited_partitions;
 use crate::runner::Outcome;
 use crate::site::Topology;
 use crate::tenants::Load;
@@ -37,6 +38,11 @@ pub fn run(seed: u64) -> Outcome {
     cluster.call(router, async move |_, _| {
         polls_get_the_rate(&mut clients).await;
         polls_take_turns_under_a_cap(&mut clients).await;
+        join_all(
+            [false, true]
+                .map(|is_fifo| limited_partitions::run(clients[0].clone(), is_fifo, TOLERANCE)),
+        )
+        .await;
         Some(())
     });
     limits_outlast_a_leader(&mut cluster);
