@@ -34,4 +34,5 @@ pub use auth::authenticate::Access;
 pub use config::{GatewayConfig, GatewayLimits, ShownQueue};
 pub use gateway::Gateway;
 pub use metrics::MetricsSource;
+pub use services::sts::api::Action as StsAction;
 pub use startup_gate::StartupGate;

@@ -6,7 +6,7 @@ pub(crate) mod events;
 pub(crate) mod scheduler;
 pub(crate) mod sns;
 pub(crate) mod sqs;
-mod sts;
+pub(crate) mod sts;
 
 use std::future::Future;
 

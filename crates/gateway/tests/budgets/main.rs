@@ -14,4 +14,5 @@ mod requests;
 mod scheduler;
 mod sns;
 mod sqs;
+mod sts;
 mod world;

@@ -34,6 +34,11 @@ pub fn scheduler(route: &str, members: &Value) -> Request {
 
 /// The names of `members` are those of the form.
 pub fn sns(action: &str, members: &Value) -> Request {
+    query("sns", action, members)
+}
+
+/// The same for any service of the Query protocol.
+pub fn query(service: &str, action: &str, members: &Value) -> Request {
     let mut form = format!("Action={action}");
     for (name, value) in members.as_object().unwrap() {
         let text = value
@@ -45,9 +50,11 @@ pub fn sns(action: &str, members: &Value) -> Request {
         form.extend(["&", name, "=", &text]);
     }
     // The server has no keys, but treats an unsigned `Unsubscribe` as a link.
-    let headers = "Content-Type: application/x-www-form-urlencoded\r\n\
-                   Authorization: AWS4-HMAC-SHA256 Credential=k/20260101/us-east-1/sns/aws4_request, SignedHeaders=host, Signature=0";
-    http("POST /", headers, &form)
+    let headers = format!(
+        "Content-Type: application/x-www-form-urlencoded\r\n\
+                   Authorization: AWS4-HMAC-SHA256 Credential=k/20260101/us-east-1/{service}/aws4_request, SignedHeaders=host, Signature=0"
+    );
+    http("POST /", &headers, &form)
 }
 
 fn http(route: &str, headers: &str, body: &str) -> Request {

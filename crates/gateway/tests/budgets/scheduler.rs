@@ -17,6 +17,13 @@ fn every_action_keeps_its_budgets() {
         for action in Action::ALL {
             measure(&mut world, action).await;
         }
+        // It reads many definitions, and has no large response that would be reserved.
+        let unmatched = "GET /schedules?ScheduleGroup=ListSchedules&State=ENABLED";
+        world
+            .measure("a list that matches nothing", |_| {
+                scheduler(unmatched, &Value::Null)
+            })
+            .await;
         world.finish();
     });
 }

@@ -50,6 +50,10 @@ fn every_action_keeps_its_budgets() {
                 publish("filtered", r#"{"k":["a","b","c","d","e","f","g","h"]}"#)
             })
             .await;
+        let [dots, _] = costly_objects(250_000);
+        world
+            .measure("filters on a large message", |_| publish("filtered", &dots))
+            .await;
         let names = (0..80_000).map(|number| (format!("a{number}"), String::new()));
         world
             .measure_status("unknown members", 400, {

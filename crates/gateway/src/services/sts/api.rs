@@ -14,7 +14,7 @@ use serde::Serialize;
 
 hikyaku_aws::actions! {
     /// The supported actions of STS.
-    pub(crate) enum Action {
+    pub enum Action {
         /// Returns the caller's account and ARN.
         GetCallerIdentity,
         /// Exchanges a token of an OpenID Connect issuer for a session of a role.

@@ -2,7 +2,7 @@
 //!
 //! Terraform and the AWS CLI call `GetCallerIdentity` first, and SDKs in pods call `AssumeRoleWithWebIdentity`.
 
-mod api;
+pub(crate) mod api;
 mod assume_role;
 mod decision;
 
