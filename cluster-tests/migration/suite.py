@@ -159,14 +159,14 @@ class BetweenClusters(Case):
             self.assertIn('requests_total{action="DeleteMessageBatch",code="OK"} 3\n', page.read().decode())
         self.check(sent, new.drain("orders.fifo"))
 
-    def test_a_standard_destination_that_deduplicates_gets_the_ids(self):
+    def test_a_destination_that_deduplicates_keeps_messages_that_share_an_id(self):
         old, new = self.clusters()
-        old.create_queue("windowed", **{"Hikyaku.DeduplicationSeconds": "600"})
-        new.create_queue("windowed", **{"Hikyaku.DeduplicationSeconds": "600"})
-        old.send("windowed", [{"MessageBody": "again", "MessageDeduplicationId": "d"}, {"MessageBody": "other"}])
-        new.send("windowed", [{"MessageBody": "first", "MessageDeduplicationId": "d"}])
+        for server in (old, new):
+            server.create_queue("windowed", **{"Hikyaku.DeduplicationSeconds": "600"})
+        old.send("windowed", [{"MessageBody": "old", "MessageDeduplicationId": "d"}, {"MessageBody": "other"}])
+        new.send("windowed", [{"MessageBody": "new", "MessageDeduplicationId": "d"}])
         self.hikyaku(*shovel(old, new, "windowed"), *UNTIL_EMPTY)
-        self.assertEqual(sorted(message["Body"] for message in new.drain("windowed")), ["first", "other"])
+        self.assertEqual(sorted(message["Body"] for message in new.drain("windowed")), ["new", "old", "other"])
 
     def test_nothing_more_is_received_while_the_destination_is_down(self):
         old, new = self.clusters()

@@ -4,7 +4,7 @@
 use crate::descriptor::Descriptor;
 use crate::extensions::ExtensionTag;
 use crate::format::{Feature, FormatLevel};
-use crate::limits::EXACT_LIMITS;
+use crate::limits::{EXACT_LIMITS, SPLIT_GROUPS};
 
 /// Of a restored queue: whether it is still closed.
 const CLOSED: ExtensionTag = ExtensionTag::new(Feature::RestoreHolds, 50);
@@ -57,7 +57,7 @@ impl Descriptor {
     pub fn is_routable_at(&self, level: FormatLevel) -> bool {
         let mut fields = self.extensions.iter();
         fields.all(|(tag, _)| {
-            tag.level() <= level || [CLOSED, HELD_SOURCE, EXACT_LIMITS].contains(&tag)
+            tag.level() <= level || [CLOSED, HELD_SOURCE, EXACT_LIMITS, SPLIT_GROUPS].contains(&tag)
         })
     }
 

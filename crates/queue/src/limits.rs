@@ -11,6 +11,9 @@ pub const LIMITED_GROUPS_MAX: usize = 250_000;
 /// Marks a queue whose limits follow the rules of [`Feature::ExactLimits`].
 pub(crate) const EXACT_LIMITS: ExtensionTag = ExtensionTag::new(Feature::ExactLimits, 1);
 
+/// Marks a FIFO queue that may have got messages of a group outside that group's partition.
+pub(crate) const SPLIT_GROUPS: ExtensionTag = ExtensionTag::new(Feature::ExactLimits, 2);
+
 /// The limits of a queue.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct DeliveryLimits {
@@ -98,7 +101,23 @@ impl Descriptor {
 
     /// Whether one message group can be in several of its partitions.
     pub(crate) fn splits_groups(&self) -> bool {
-        self.kind == QueueKind::Standard || self.visited().count() > self.spread.len()
+        self.kind == QueueKind::Standard
+            || self.visited().count() > self.spread.len()
+            || self.extensions.get(SPLIT_GROUPS).is_some()
+    }
+
+    /// Whether [`Self::allow_split_groups`] has to precede moves to the queue. Messages move within their partition.
+    pub fn keeps_groups_whole(&self) -> bool {
+        self.kind != QueueKind::Standard
+            && self.spread.len() > 1
+            && self.extensions.get(SPLIT_GROUPS).is_none()
+    }
+
+    /// Lets a rate per group cover all partitions from now on. Requires [`Feature::ExactLimits`].
+    pub fn allow_split_groups(&mut self) {
+        if self.keeps_groups_whole() {
+            self.extensions.set(SPLIT_GROUPS, Some(b"1".to_vec()));
+        }
     }
 }
 

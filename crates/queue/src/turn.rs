@@ -51,7 +51,8 @@ pub struct LimitUsage {
     pub slots: u32,
     /// What the queue's bucket lacks.
     pub missing_ticks: u64,
-    /// The occupied slots of message groups. Those of a repeated group add up.
+    /// The occupied slots of message groups. Those of a repeated group add up. A partition that found all slots of a group occupied
+    /// elsewhere claims the group with `u32::MAX`, so that its own messages come next.
     pub group_slots: Vec<(Arc<str>, u64)>,
     /// What the buckets of message groups lack. For a repeated group, the most counts.
     pub group_missing_ticks: Vec<(Arc<str>, u64)>,
@@ -66,13 +67,13 @@ pub struct TurnStatus {
     pub is_holder: bool,
     /// The number of its latest turn.
     pub number: u64,
-    /// The number of its latest turn with a delivery.
-    pub served: u64,
+    /// The time since its last delivery under any descriptor, in ms.
+    pub unserved_ms: u64,
     /// How many messages it has delivered.
     pub deliveries: u64,
     /// The slots that its messages occupy.
     pub slots: u64,
-    /// Whether it has messages that only lack the turn.
+    /// Whether it has messages that no limit of their group holds.
     pub is_ready: bool,
     /// Whether it has messages that slots elsewhere may hold, which it learned of in its latest turn.
     pub is_blocked: bool,
@@ -104,4 +105,4 @@ variants!(TurnCommand {
     4 => Grant { fence, is_first, number, usage },
 });
 fields! { LimitUsage { slots, missing_ticks, group_slots, group_missing_ticks } }
-fields! { TurnStatus { fence, is_holder, number, served, deliveries, slots, is_ready, is_blocked, can_deliver, ends_in_ms } }
+fields! { TurnStatus { fence, is_holder, number, unserved_ms, deliveries, slots, is_ready, is_blocked, can_deliver, ends_in_ms } }

@@ -271,7 +271,7 @@ refusals! {
 
     /// A change of visibility would hide a message again, beyond a cap on messages in flight.
     message_not_in_flight() => MessageNotInflight
-        "The message is no longer in flight, and its queue or message group is at its limit of messages in flight.";
+        "The message is no longer in flight, and another message may have its slot under a limit of messages in flight.";
 
     /// A queue with a limit per message group cannot track another group.
     too_many_message_groups() => RequestThrottled

@@ -48,8 +48,6 @@ pub(crate) struct Settings {
     pub(crate) batch_size: usize,
     /// Whether it has `Hikyaku.DeduplicationSeconds`.
     pub(crate) deduplicates: bool,
-    /// Whether it has `Hikyaku.DebounceSeconds`.
-    pub(crate) debounces: bool,
 }
 
 #[derive(Deserialize)]
@@ -83,7 +81,6 @@ impl Settings {
             max_receive_count: count.trim_matches('"').parse().ok(),
             batch_size: batch_size(attributes.get(BATCH_SIZE_ATTRIBUTE).map(String::as_str)),
             deduplicates: attributes.contains_key("Hikyaku.DeduplicationSeconds"),
-            debounces: attributes.contains_key("Hikyaku.DebounceSeconds"),
         })
     }
 

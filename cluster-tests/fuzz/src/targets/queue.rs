@@ -8,9 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_queue::{
     ChosenMessage, Command, DeduplicationScope, Descriptor, Extensions, FormatLevel,
-    LATEST_LOG_TIME, MessageId, MoveOrder, MoveTaskId, Name, Operation, Partition, PartitionId,
-    Paused, QueueId, QueueKind, QueueState, ReceiptHandle, Redrive, Reply, RequestId, SendMessage,
-    VisibilityChange, decode_head, encode_head, encode_head_with_level,
+    LATEST_LOG_TIME, LimitUsage, MessageId, MoveOrder, MoveTaskId, Name, Operation, Partition,
+    PartitionId, Paused, QueueId, QueueKind, QueueOptions, QueueState, ReceiptHandle, Redrive,
+    Reply, RequestId, SendMessage, TurnCommand, VisibilityChange, decode_head, encode_head,
+    encode_head_with_level,
 };
 
 use super::{queue_options, queue_restore, queue_timers, queue_topics};
@@ -505,6 +506,7 @@ fn operations() -> Vec<Vec<Command>> {
     ];
     entries.extend(topic_commands().into_iter().map(|it| vec![it]));
     entries.extend(option_commands().into_iter().map(|it| vec![it]));
+    entries.push(turn_commands());
     let all = entries.iter().flatten().cloned();
     let numbered = (40..).zip(all).map(|(request, command)| Command {
         request_id: RequestId(request),
@@ -512,6 +514,50 @@ fn operations() -> Vec<Vec<Command>> {
     });
     entries.push(numbered.collect());
     entries
+}
+
+/// Limits a queue on two partitions, and passes its delivery turn.
+fn turn_commands() -> Vec<Command> {
+    let mut limited = Descriptor {
+        version: 9,
+        guests: vec![PartitionId(7)],
+        ..descriptor(STANDARD, QueueKind::Standard)
+    };
+    limited
+        .extensions
+        .set(QueueOptions::MAX_IN_FLIGHT_PER_GROUP, Some(b"1".to_vec()));
+    limited.set_exact_limits(true);
+    let groups = vec![("g".into(), 1)];
+    let usage = LimitUsage {
+        slots: 1,
+        missing_ticks: 1,
+        group_slots: groups.clone(),
+        group_missing_ticks: groups,
+    };
+    let fence = (with_options().applied().index + 1) << 16;
+    let turns = [
+        TurnCommand::Grant {
+            fence,
+            is_first: true,
+            number: Some(1),
+            usage,
+        },
+        TurnCommand::Read,
+        TurnCommand::Revoke {
+            buckets_from: 1,
+            after: Some("f".into()),
+        },
+    ];
+    let operations = [Operation::PutDescriptor(limited)]
+        .into_iter()
+        .chain(turns.map(Operation::Turn));
+    (900..)
+        .zip(operations)
+        .map(|(request, operation)| Command {
+            descriptor_version: 9,
+            ..command(request, STANDARD, operation)
+        })
+        .collect()
 }
 
 fn values() -> Vec<Vec<u8>> {

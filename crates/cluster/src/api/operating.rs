@@ -134,6 +134,13 @@ impl Node {
     ) -> Result<Vec<bool>, OperateError> {
         self.wait_for_feature(Feature::MessageOperations).await?;
         let partition = request.partition;
+        if self
+            .catalogue()
+            .get(target)
+            .is_some_and(|target| target.descriptor.keeps_groups_whole())
+        {
+            self.accept_transfers(target, partition).await?;
+        }
         for _ in 0..MOVE_ATTEMPTS {
             match self.router().call(request).await?.reply {
                 PartitionReply::Moved(moved) => return Ok(moved),

@@ -3,6 +3,7 @@
 //! Those that can use it are served in rounds, first the one whose last delivery is oldest. A partition whose messages are held by
 //! slots elsewhere is tried again only once those have changed.
 
+use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -24,8 +25,8 @@ pub(super) struct Rounds {
     version: u64,
     /// Who has yet to be served in this round.
     pending: Vec<PartitionId>,
-    /// [`freed_elsewhere`] of each partition at its last grant.
-    known_freed: BTreeMap<PartitionId, u64>,
+    /// [`changes_elsewhere`] of each partition at its last grant.
+    known_changes: BTreeMap<PartitionId, u64>,
 }
 
 impl Rounds {
@@ -38,23 +39,28 @@ impl Rounds {
             };
         }
         let can_use = |partition: &PartitionId| {
-            let (status, freed) = (statuses[partition], freed_elsewhere(*partition, statuses));
-            status.is_ready
-                || (status.is_blocked && self.known_freed.get(partition) != Some(&freed))
+            let (status, changes) = (statuses[partition], changes_elsewhere(*partition, statuses));
+            (status.is_ready && !status.is_holder)
+                || (status.is_blocked && self.known_changes.get(partition) != Some(&changes))
         };
         self.pending.retain(can_use);
         if self.pending.is_empty() {
             self.pending = statuses.keys().copied().filter(can_use).collect();
-            self.pending
-                .sort_by_key(|partition| (statuses[partition].served, statuses[partition].number));
+            self.pending.sort_by_key(|partition| {
+                (
+                    Reverse(statuses[partition].unserved_ms),
+                    statuses[partition].number,
+                )
+            });
         }
         let Some(&next) = self.pending.first() else {
             return Choice::Wait(None);
         };
-        match statuses
-            .iter()
-            .find(|(_, status)| status.is_holder && status.ends_in_ms != Some(0))
-        {
+        // A holder whose groups are all held or locked makes way for a partition that can deliver.
+        let is_idle = |status: &TurnStatus| !status.is_ready && statuses[&next].is_ready;
+        match statuses.iter().find(|(_, status)| {
+            status.is_holder && status.ends_in_ms != Some(0) && !is_idle(status)
+        }) {
             None => Choice::Grant {
                 to: next,
                 is_refresh: false,
@@ -70,16 +76,22 @@ impl Rounds {
     /// Notes a handover that began with these statuses.
     pub fn granted(&mut self, to: PartitionId, statuses: &Statuses) {
         self.pending.retain(|partition| *partition != to);
-        self.known_freed.insert(to, freed_elsewhere(to, statuses));
+        self.known_changes
+            .insert(to, changes_elsewhere(to, statuses));
+    }
+
+    /// Lets blocked partitions try again: a claim on a group can end without a delivery.
+    pub fn forget_attempts(&mut self) {
+        self.known_changes.clear();
     }
 }
 
-/// A number that changes whenever a slot of another partition is freed.
-fn freed_elsewhere(partition: PartitionId, statuses: &Statuses) -> u64 {
+/// Counts how often another partition has occupied or freed a slot.
+fn changes_elsewhere(partition: PartitionId, statuses: &Statuses) -> u64 {
     let others = statuses.iter().filter(|(other, _)| **other != partition);
-    others.fold(0, |freed, (_, status)| {
-        freed
-            .wrapping_add(status.deliveries)
+    others.fold(0, |changes, (_, status)| {
+        changes
+            .wrapping_add(status.deliveries.wrapping_mul(2))
             .wrapping_sub(status.slots)
     })
 }
@@ -95,7 +107,7 @@ mod tests {
     fn waiting(served: u64) -> TurnStatus {
         TurnStatus {
             is_ready: true,
-            served,
+            unserved_ms: 100 - served,
             number: served,
             ..TurnStatus::default()
         }
@@ -104,6 +116,7 @@ mod tests {
     fn holder(ends_in_ms: Option<u64>) -> TurnStatus {
         TurnStatus {
             is_holder: true,
+            is_ready: true,
             number: 9,
             ends_in_ms,
             ..TurnStatus::default()
@@ -130,6 +143,18 @@ mod tests {
     }
 
     #[test]
+    fn a_holder_without_free_messages_makes_way_at_once() {
+        let locked = TurnStatus {
+            is_ready: false,
+            ..holder(Some(150))
+        };
+        assert_eq!(
+            Rounds::default().choose(1, &statuses([locked, waiting(3)])),
+            grant(1, false)
+        );
+    }
+
+    #[test]
     fn a_blocked_holder_is_refreshed_once_per_change_elsewhere() {
         let blocked = TurnStatus {
             is_blocked: true,
@@ -153,6 +178,7 @@ mod tests {
     fn partitions_that_never_deliver_do_not_keep_out_one_that_does() {
         let stuck = TurnStatus {
             is_blocked: true,
+            unserved_ms: u64::MAX,
             ..TurnStatus::default()
         };
         let mut rounds = Rounds::default();

@@ -11,6 +11,8 @@ use crate::router::{CallError, Request, Router};
 
 /// How long one command may take: a partition without a leader must not keep the job's slot.
 const CALL_LIMIT: Duration = Duration::from_secs(5);
+/// The same for reading a status, which comes first.
+const READ_LIMIT: Duration = Duration::from_secs(1);
 /// The most message groups in each list of a grant.
 const PAGE_GROUPS: usize = 1_000;
 
@@ -123,11 +125,16 @@ impl Partitions<'_> {
         partition: PartitionId,
         command: TurnCommand,
     ) -> Result<Reply, HandoverError> {
+        let limit = if command == TurnCommand::Read {
+            READ_LIMIT
+        } else {
+            CALL_LIMIT
+        };
         let request = Request {
             descriptor_version: self.queue.version,
             ..Request::new(partition, self.queue.id, Operation::Turn(command))
         };
-        let called = timeout(CALL_LIMIT, self.router.call(&request)).await;
+        let called = timeout(limit, self.router.call(&request)).await;
         let called = called.unwrap_or(Err(CallError::Unavailable { no_effect: false }));
         called
             .map(|routed| routed.reply)

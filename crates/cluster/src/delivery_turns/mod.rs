@@ -23,6 +23,8 @@ use handover::{HandoverError, Partitions};
 
 /// A job ends after this long without a request. Partitions with waiting polls ask every second.
 const IDLE_LIMIT: Duration = Duration::from_secs(3);
+/// How often partitions that are blocked by others get the turn without a change there.
+const RETRY_BLOCKED_INTERVAL: Duration = Duration::from_secs(5);
 /// A handover of several pages is followed by a turn that is at least so many times as long.
 const LONG_HANDOVER_FACTOR: u32 = 4;
 
@@ -49,6 +51,7 @@ struct TurnJob {
     requested: Arc<Notify>,
     requested_at: Instant,
     rounds: Rounds,
+    forgotten_at: Instant,
     /// When to look again without a request.
     due_in: Option<Duration>,
 }
@@ -90,6 +93,7 @@ pub async fn supervise_turns(view: Arc<ClusterView>) {
                 requested,
                 requested_at: Instant::now(),
                 rounds: Rounds::default(),
+                forgotten_at: Instant::now(),
                 due_in: Some(Duration::ZERO),
             });
         jobs.start(
@@ -105,8 +109,8 @@ impl Job for TurnJob {
     const LIMITS: JobLimits = JobLimits {
         items: 1,
         contended_items: 1,
-        item_bytes: 4 << 10,
-        tenant_steps: 8,
+        item_bytes: 8 << 10,
+        tenant_steps: 2,
         stall_pauses: (Duration::from_millis(10), Duration::from_secs(1)),
     };
 
@@ -131,7 +135,18 @@ impl Job for TurnJob {
         if is_requested {
             self.requested_at = Instant::now();
         }
-        (is_requested || due_in.is_some()).then_some(1)
+        if self.forgotten_at.elapsed() >= RETRY_BLOCKED_INTERVAL {
+            self.forgotten_at = Instant::now();
+            self.rounds.forget_attempts();
+        }
+        let partitions = self
+            .view
+            .catalogue
+            .get(self.queue)?
+            .descriptor
+            .visited()
+            .count();
+        (is_requested || due_in.is_some()).then_some(partitions)
     }
 
     async fn step(&mut self, _: usize) -> Step {

@@ -2,6 +2,7 @@
 
 mod admission;
 mod answers;
+mod descriptor_pauses;
 mod entry_time;
 mod forced;
 mod memory;
@@ -19,6 +20,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
+use hikyaku_metadata::TenantId;
 use hikyaku_queue::{Command, Descriptor, Operation, Outcome, PartitionId, QueueId, RequestId};
 use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode, until_tick};
 use tokio::sync::{mpsc, watch};
@@ -126,6 +128,7 @@ pub struct LeaderTask {
     /// Queues for which [`Self::advance_if_behind`] has a command under way. Housekeeping forgets those that failed.
     advancing: BTreeSet<QueueId>,
     turn_asks: turns::TurnAsks,
+    descriptor_pauses: BTreeMap<TenantId, Instant>,
 }
 
 /// What the task needs of its node.
@@ -207,6 +210,7 @@ impl LeaderTask {
             space_entry_at: Instant::now(),
             advancing: BTreeSet::new(),
             turn_asks: turns::TurnAsks::default(),
+            descriptor_pauses: BTreeMap::new(),
         }
     }
 

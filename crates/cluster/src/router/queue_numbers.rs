@@ -188,6 +188,11 @@ impl Router {
                 all.queues.entry(queue).or_default().add(numbers);
             }
         }
+        for (queue, numbers) in &mut all.queues {
+            if let Some(record) = catalogue.get(*queue) {
+                numbers.counts.share_limits(&record.descriptor);
+            }
+        }
         all
     }
 }

@@ -12,7 +12,8 @@ use hikyaku_cluster::extension::{DELIVERED_MAX, Request};
 use hikyaku_cluster::{CallError, ControlUnavailable, KeyError, Node, PartitionHandle};
 use hikyaku_metadata::{AcceptTransfers, QueueRecord};
 use hikyaku_queue::{
-    Deliver, Destination, Flow, Item, Operation, Purpose, QueueId, Reply, Report, SendMessage,
+    DeduplicationScope, Deliver, Destination, Flow, Item, Operation, Purpose, QueueId, QueueKind,
+    Reply, Report, SendMessage,
 };
 use tokio::time::Instant;
 
@@ -279,8 +280,10 @@ impl Lane<'_> {
             .map_while(|((item, sequence), body)| {
                 let (message, body) = render(item, *sequence, &body, queue)?;
                 let delay_ms = message.delay_ms.or_else(|| self.delay_ms(item, queue));
+                let deduplication_id = self.scoped_id(item, &message);
                 let message = SendMessage {
                     delay_ms,
+                    deduplication_id,
                     ..message
                 };
                 let body = match &sealer {
@@ -304,6 +307,25 @@ impl Lane<'_> {
             true => Err(Stall::Unreadable),
             false => Ok((messages, bodies)),
         }
+    }
+
+    /// A topic that deduplicates per message group allows one id in several, and a deleted topic may have been such a one.
+    fn scoped_id(self, item: &Item, message: &SendMessage) -> Option<String> {
+        let id = message.deduplication_id.as_ref()?;
+        let per_group = QueueKind::Fifo {
+            dedup_scope: DeduplicationScope::MessageGroup,
+        };
+        let is_per_group = self
+            .node
+            .catalogue()
+            .get(item.topic)
+            .is_none_or(|topic| topic.descriptor.kind == per_group);
+        Some(
+            match message.message_group.as_ref().filter(|_| is_per_group) {
+                Some(group) => format!("{group} {id}"),
+                None => id.clone(),
+            },
+        )
     }
 
     /// The delay that keeps the copy of a replay from being visible before its original, unless the queue's own does that.

@@ -187,3 +187,29 @@ async fn the_age_and_the_rates_are_returned_only_by_name() {
     let age = number("Hikyaku.OldestMessageAgeSeconds").await;
     assert!((9.0..14.0).contains(&age), "{age}");
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn changes_to_a_queue_with_many_groups_are_spaced_out() {
+    let (_server, mut client, url) = start(json!({ "Hikyaku.MaximumBatchSize": "1000" })).await;
+    for (batches, is_spaced) in [(0, false), (4, true)] {
+        for batch in 0..batches {
+            let entries = (0..1_000).map(|id| json!({ "Id": id.to_string(), "MessageBody": "m", "MessageGroupId": format!("{batch}-{id}") }));
+            client
+                .act(
+                    "SendMessageBatch",
+                    json!({ "QueueUrl": url, "Entries": Vec::from_iter(entries) }),
+                )
+                .await;
+        }
+        let started = tokio::time::Instant::now();
+        for cap in 1..=11 {
+            client
+                .act(
+                    "SetQueueAttributes",
+                    json!({ "QueueUrl": url, "Attributes": { GROUP_CAP: cap.to_string() } }),
+                )
+                .await;
+        }
+        assert_eq!(started.elapsed() >= Duration::from_millis(200), is_spaced);
+    }
+}

@@ -104,14 +104,7 @@ async fn a_limit_holds_for_a_spread_backlog_and_no_partition_starves() {
         (RATE, "1/3"),
         ("Hikyaku.RatePerGroup", "1/3"),
     ] {
-        let (server, mut client, url) = start(json!({ SPREAD: "2" })).await;
-        fill(&server, &mut client, &url).await;
-        client
-            .act(
-                "SetQueueAttributes",
-                json!({ "QueueUrl": url, "Attributes": { SPREAD: "", name: value } }),
-            )
-            .await;
+        let (server, mut client, url) = limited_backlog(name, value).await;
         let started = Instant::now();
         assert_eq!(
             take_one_by_one(&server, &mut client, &url, 3).await.len(),
@@ -179,6 +172,77 @@ async fn a_cap_holds_for_dead_letters_and_for_messages_that_a_redrive_brings() {
             .len(),
         2
     );
+}
+
+/// A queue with the same backlog on both partitions, which then gets a limit.
+async fn limited_backlog(name: &str, value: &str) -> (TestServer, Client, String) {
+    let (server, mut client, url) = start(json!({ SPREAD: "2" })).await;
+    fill(&server, &mut client, &url).await;
+    client
+        .act(
+            "SetQueueAttributes",
+            json!({ "QueueUrl": url, "Attributes": { SPREAD: "", name: value } }),
+        )
+        .await;
+    (server, client, url)
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn changes_to_the_queue_favour_no_partition() {
+    let (server, mut client, url) = limited_backlog(CAP, "1").await;
+    let mut partitions = BTreeSet::new();
+    for timeout in ["31", "32", "33"] {
+        client
+            .act(
+                "SetQueueAttributes",
+                json!({ "QueueUrl": url, "Attributes": { "VisibilityTimeout": timeout } }),
+            )
+            .await;
+        partitions.extend(take_one_by_one(&server, &mut client, &url, 1).await);
+    }
+    assert_eq!(partitions.len(), 2);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn messages_that_lack_only_the_turn_are_not_held_and_reach_a_short_poll() {
+    for (cap, held) in [("100", 0), ("3", BACKLOG - 3)] {
+        let (_server, mut client, url) = limited_backlog(CAP, cap).await;
+        let request = json!({ "QueueUrl": url, "AttributeNames": ["Hikyaku.HeldMessages"] });
+        assert_eq!(
+            client.act("GetQueueAttributes", request).await["Attributes"]["Hikyaku.HeldMessages"],
+            held.to_string()
+        );
+        assert!(!poll(&mut client, &url, 0).await.is_empty());
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_rate_per_group_holds_for_dead_letters_beside_the_partition_of_their_group() {
+    let (_server, mut client, _) = start(json!({})).await;
+    let fifo = json!({ "FifoQueue": "true", "ContentBasedDeduplication": "true" });
+    let (mut wide, mut narrow) = (fifo.clone(), fifo);
+    wide["DeduplicationScope"] = "messageGroup".into();
+    wide["Hikyaku.RatePerGroup"] = "1/600".into();
+    narrow["VisibilityTimeout"] = "0".into();
+    narrow["RedrivePolicy"] =
+        json!({ "deadLetterTargetArn": arn("dead.fifo"), "maxReceiveCount": 1 })
+            .to_string()
+            .into();
+    let (dead, source) = (
+        client.create("dead.fifo", wide).await,
+        client.create("source.fifo", narrow).await,
+    );
+    for url in [&source, &dead] {
+        for group in 0..8 {
+            client.act("SendMessage", json!({ "QueueUrl": url, "MessageBody": format!("{url} {group}"), "MessageGroupId": group.to_string() })).await;
+        }
+    }
+    while !poll(&mut client, &source, 1).await.is_empty() {}
+    let mut deliveries = 0;
+    for _ in 0..5 {
+        deliveries += poll(&mut client, &dead, 1).await.len();
+    }
+    assert_eq!(deliveries, 8);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

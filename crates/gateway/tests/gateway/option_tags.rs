@@ -98,6 +98,7 @@ async fn a_misspelt_name_or_one_tag_too_many_sets_nothing() {
         ("Hikyaku.MaxInFlightPerGrup", GROUP_CAP),
         ("hikyaku/max_in_flight", CAP),
         ("Hikyaku.Rtae", RATE),
+        ("Hikyaku.RateLimit", RATE),
     ] {
         for (action, request) in [
             ("TagQueue", tag(&url, key, "5")),
@@ -113,7 +114,12 @@ async fn a_misspelt_name_or_one_tag_too_many_sets_nothing() {
             );
         }
     }
-    for key in ["MaxInFlight", "hikyaku.name", "Hikyaku.Role"] {
+    for key in [
+        "MaxInFlight",
+        "hikyaku.name",
+        "hikyaku-date",
+        "Hikyaku.Role",
+    ] {
         client.act("TagQueue", tag(&url, key, "5")).await;
         client.act("UntagQueue", untag(&url, key)).await;
     }

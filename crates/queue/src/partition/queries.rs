@@ -1,6 +1,7 @@
 //! What the leader and the storage read from a partition between entries.
 
 use crate::slice::Messages;
+use crate::slice::fair::FairGroups;
 
 use super::{Hosted, Partition};
 use crate::descriptor::Descriptor;
@@ -58,6 +59,27 @@ impl Partition {
     pub fn limits(&self, queue: QueueId) -> DeliveryLimits {
         self.slice(queue)
             .map_or(DeliveryLimits::NONE, |slice| *slice.limits())
+    }
+
+    /// How many message groups and token buckets a change of the queue's descriptor may have to visit.
+    pub fn message_groups(&self, queue: QueueId) -> usize {
+        self.slice(queue).map_or(0, |slice| {
+            let groups = match &slice.messages {
+                Messages::Standard(standard) => standard.fair().map_or(0, FairGroups::len),
+                Messages::Fifo(fifo) => fifo.group_count(),
+            };
+            groups
+                + slice
+                    .messages
+                    .group_rates()
+                    .map_or(0, |rates| rates.buckets())
+        })
+    }
+
+    /// Whether the limits per group may miss messages that arrived before them.
+    pub fn may_have_exempt_messages(&self, queue: QueueId) -> bool {
+        self.slice(queue)
+            .is_some_and(Slice::may_have_exempt_messages)
     }
 
     /// Whether the slice holds back messages that have a deduplication id.

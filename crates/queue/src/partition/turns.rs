@@ -17,6 +17,11 @@ impl Partition {
         self.agenda.awaiting_turn.iter().copied()
     }
 
+    /// Whether a queue is among those.
+    pub fn awaits_turn(&self, queue: QueueId) -> bool {
+        self.agenda.awaiting_turn.contains(&queue)
+    }
+
     /// The reply to [`TurnCommand::Read`] at `now`; `None` if the slice is missing or older than `version`.
     pub fn read_turn(&self, queue: QueueId, version: u64, now: u64) -> Option<Reply> {
         let slice = self

@@ -1,5 +1,8 @@
 //! How many messages a slice has, for the queue's attributes and metrics.
 
+use crate::descriptor::Descriptor;
+use crate::options::QueueOptions;
+
 /// A message that was received as often as this, and is still here, may never be processed.
 pub(crate) const RECEIVES_OF_STUCK: u32 = 3;
 
@@ -46,6 +49,23 @@ impl Counts {
     /// The visible messages that no cap or rate holds.
     pub fn receivable(&self) -> u64 {
         self.visible.saturating_sub(self.held)
+    }
+
+    /// Corrects the sum over the partitions of a queue that take turns: each has counted the whole cap and burst as its own.
+    pub fn share_limits(&mut self, queue: &Descriptor) {
+        if queue.takes_turns() {
+            let limits = QueueOptions::of(&queue.extensions).limits;
+            let slots = limits
+                .max_in_flight
+                .map(|cap| u64::from(cap).saturating_sub(self.in_flight));
+            let room = slots
+                .into_iter()
+                .chain(limits.rate.map(|rate| rate.burst().into()))
+                .min();
+            self.held = self
+                .held
+                .max(self.visible.saturating_sub(room.unwrap_or(u64::MAX)));
+        }
     }
 
     /// Adds the counts of the same queue in another partition. Each partition decides for itself

@@ -87,7 +87,7 @@ impl Slice {
             return;
         };
         if let Some(turn) = &mut state.turn {
-            turn.count_deliveries(deliveries);
+            turn.count_deliveries(deliveries, now);
         }
         if let Some(rate) = state.options.limits.rate {
             state
@@ -147,6 +147,12 @@ impl Slice {
         !is_unknown && !is_group_full && self.room_under_cap(now) > 0
     }
 
+    /// Whether limits per group may miss messages: those of other priorities, and those whose group it had no room for.
+    pub fn may_have_exempt_messages(&self) -> bool {
+        let is_crowded = matches!(&self.messages, Messages::Standard(standard) if standard.may_have_lost_groups());
+        self.limits().is_per_group() && (is_crowded || self.by_priority().count() > 1)
+    }
+
     /// Whether a message is rejected, because its group is new and there are too many with a limit.
     pub fn rejects_group_of(&self, message: &SendMessage) -> bool {
         match (&self.messages, &message.message_group) {
@@ -168,7 +174,12 @@ impl Slice {
             Messages::Standard(standard) => visible - standard.held_in_groups(now),
             Messages::Fifo(fifo) => fifo.allowance_at(now).unwrap_or(visible),
         };
-        visible.saturating_sub(of_groups.min(self.allowance(now)))
+        // Waiting for the turn is not being held.
+        visible.saturating_sub(
+            of_groups
+                .min(self.room_under_cap(now))
+                .min(self.tokens(now)),
+        )
     }
 
     /// See [`crate::Partition::passed_deadlines`].

@@ -57,6 +57,10 @@ impl GroupRates {
         }
     }
 
+    pub fn buckets(&self) -> usize {
+        self.buckets.len()
+    }
+
     pub fn rate(&self) -> Rate {
         self.rate
     }

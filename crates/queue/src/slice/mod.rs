@@ -408,10 +408,12 @@ impl Slice {
 
     /// Whether a receive would find a message and may hand it out.
     pub fn has_candidate(&self, now: u64) -> bool {
-        !self.descriptor.paused.queue
-            && self.allowance(now) > 0
-            && self.by_priority().any(|it| it.has_visible(now))
-            && !self.is_full(now)
+        let is_free = || {
+            self.allowance(now) > 0
+                && self.by_priority().any(|it| it.has_visible(now))
+                && !self.is_full(now)
+        };
+        !self.descriptor.paused.queue && (is_free() || self.may_free_slots(now))
     }
 
     /// Messages in flight at `now`, which may be ahead of the last advance.
@@ -430,6 +432,7 @@ impl Slice {
         self.by_priority()
             .filter_map(|it| it.next_deadline(now))
             .chain(self.next_token(now))
+            .chain(self.occupied().and_then(|slots| slots.next_end_after(now)))
             .min()
     }
 

@@ -27,7 +27,7 @@ pub(crate) struct Lease {
 #[derive(Debug, Default, Clone)]
 pub(crate) struct OccupiedSlots {
     pub elsewhere: u64,
-    groups_elsewhere: SharedMap<Arc<str>, u64>,
+    pub groups_elsewhere: SharedMap<Arc<str>, u64>,
     leases: SharedMap<PackedName, Lease>,
     by_deadline: ChunkedMap<(u64, PackedName), ()>,
     pub leases_by_group: SharedMap<Arc<str>, u64>,
@@ -49,9 +49,20 @@ impl OccupiedSlots {
         self.leases.len() as u64
     }
 
+    pub fn has_any_elsewhere(&self) -> bool {
+        self.elsewhere > 0 || !self.groups_elsewhere.is_empty()
+    }
+
     /// When the first lease ends.
     pub fn next_end(&self) -> Option<u64> {
         self.by_deadline.first().map(|((deadline, _), ())| deadline)
+    }
+
+    pub fn next_end_after(&self, now: u64) -> Option<u64> {
+        let mut ahead = self
+            .by_deadline
+            .range_from((now.saturating_add(1), PackedName::BEFORE_ALL));
+        ahead.next().map(|((deadline, _), ())| deadline)
     }
 
     pub fn bytes(&self) -> usize {
@@ -157,6 +168,14 @@ impl Slice {
             self.option_state.as_mut()?.occupied.as_deref_mut()?,
             &mut self.messages,
         ))
+    }
+
+    /// Whether a lease has ended since the last advance, so that a receive may find a message.
+    pub(super) fn may_free_slots(&self, now: u64) -> bool {
+        let next_end = self.occupied().and_then(OccupiedSlots::next_end);
+        next_end.is_some_and(|end| end <= now)
+            && !self.lacks_turn()
+            && self.by_priority().any(|messages| messages.visible(now) > 0)
     }
 
     /// The leases of all messages in flight.

@@ -6,6 +6,7 @@ use super::Slice;
 use crate::coded::fields;
 use crate::reply::Reply;
 use crate::slice::messages::Messages;
+use crate::slice::occupied::OccupiedSlots;
 use crate::turn::{LimitUsage, TURN_MS, TurnStatus};
 
 /// The most message groups in each list of a page.
@@ -13,13 +14,19 @@ const PAGE_GROUPS: usize = 500;
 /// The most that a page visits for one list: well under a millisecond of work.
 const PAGE_VISITS: usize = 10_000;
 
+/// See [`LimitUsage::group_slots`]. A claim is not answered with another, so that one of them proceeds.
+const CLAIM: u64 = u32::MAX as u64;
+
 /// See [`TurnStatus`].
 #[derive(Debug, Default, Clone, Copy)]
 pub(crate) struct Turn {
     fence: u64,
     pub is_holder: bool,
     number: u64,
+    /// The number of its latest turn with a delivery.
     served: u64,
+    /// Log time of that delivery. It outlasts descriptors, or frequent changes would favour the first partition.
+    delivered_at: Option<u64>,
     deliveries: u64,
     /// Log time at which the latest turn began.
     since: u64,
@@ -31,7 +38,8 @@ impl Turn {
         self.fence = self.fence.saturating_add(1).max(index << 16);
     }
 
-    pub fn count_deliveries(&mut self, deliveries: usize) {
+    pub fn count_deliveries(&mut self, deliveries: usize, now: u64) {
+        self.delivered_at = Some(now);
         self.deliveries = self.deliveries.saturating_add(deliveries as u64);
         self.served = self.number;
     }
@@ -57,7 +65,9 @@ impl Slice {
 
     /// Whether its messages may need a handover, now or when they are visible.
     pub(super) fn awaits_turn(&self) -> bool {
-        let is_limited_elsewhere = self.occupied().is_some_and(|slots| slots.elsewhere > 0);
+        let is_limited_elsewhere = self
+            .occupied()
+            .is_some_and(OccupiedSlots::has_any_elsewhere);
         (self.lacks_turn() || is_limited_elsewhere)
             && self.by_priority().any(|messages| messages.len() > 0)
     }
@@ -66,8 +76,12 @@ impl Slice {
     pub fn reset_turn(&mut self, index: u64) {
         let takes_turns = self.descriptor.takes_turns();
         if let Some(state) = &mut self.option_state {
+            let delivered_at = state.turn.and_then(|turn| turn.delivered_at);
             state.turn = takes_turns.then(|| {
-                let mut turn = Turn::default();
+                let mut turn = Turn {
+                    delivered_at,
+                    ..Turn::default()
+                };
                 turn.move_fence(index);
                 turn
             });
@@ -88,11 +102,13 @@ impl Slice {
             fence: turn.fence,
             is_holder: turn.is_holder,
             number: turn.number,
-            served: turn.served,
+            unserved_ms: turn
+                .delivered_at
+                .map_or(u64::MAX, |at| now.saturating_sub(at)),
             deliveries: turn.deliveries,
             slots: self.in_flight(now) + occupied.leases(),
-            is_ready: has_free && !turn.is_holder,
-            is_blocked: has_visible && occupied.elsewhere > 0 && self.held(now) > 0,
+            is_ready: has_free,
+            is_blocked: has_visible && occupied.has_any_elsewhere() && self.held(now) > 0,
             can_deliver: self.has_candidate(now),
             ends_in_ms,
         })
@@ -121,7 +137,7 @@ impl Slice {
         }
         let mut page = Page { after, last: None };
         let from = after.cloned().unwrap_or_default();
-        if self.limits().max_in_flight_per_group.is_some() {
+        if let Some(cap) = self.limits().max_in_flight_per_group {
             if let Some(fair) = self.messages.fair().filter(|_| self.in_flight(now) > 0) {
                 usage.group_slots = page.take(fair.in_flight_from(&from));
             }
@@ -129,6 +145,19 @@ impl Slice {
             usage
                 .group_slots
                 .extend(page.take(leases.map(|(key, leases)| (key, *leases))));
+            if let Messages::Standard(standard) = &self.messages
+                && !self.descriptor.paused.queue
+            {
+                let claims = occupied
+                    .groups_elsewhere
+                    .range_from(&from)
+                    .map(|(key, slots)| {
+                        let is_waiting = (u64::from(cap)..CLAIM).contains(slots)
+                            && standard.has_visible_in_group(key);
+                        (key, if is_waiting { CLAIM } else { 0 })
+                    });
+                usage.group_slots.extend(page.take(claims));
+            }
         }
         if let Some(rates) = self
             .messages
@@ -224,4 +253,4 @@ impl Page<'_> {
     }
 }
 
-fields! { Turn { fence, is_holder, number, served, deliveries, since } }
+fields! { Turn { fence, is_holder, number, served, delivered_at, deliveries, since } }

@@ -4,7 +4,7 @@ use hikyaku_queue::{
     Deliver, Operation, PartitionId, QueueKind, QueueOptions, Reply, SendError, SendMessage,
 };
 
-use crate::support::{FIFO, HOUR, MINUTE, Queue, SECOND, grouped};
+use crate::support::{FIFO, HOUR, MINUTE, QUEUE, Queue, SECOND, grouped};
 
 const STANDARD: QueueKind = QueueKind::Standard;
 
@@ -49,6 +49,7 @@ fn neither_retention_nor_a_purge_frees_a_slot() {
             queue.delete(now + 39 * SECOND, held).unwrap();
         }
         let free_at = now + if is_deleted { 39 } else { 40 } * SECOND;
+        assert!(queue.partition.has_candidate(QUEUE, free_at));
         assert_eq!(queue.receive_texts(free_at, 1), ["second"]);
     }
 }

@@ -278,7 +278,11 @@ impl Run {
             "{peeked:#?}"
         );
         let can_be_received = waiting(WaitsFor::Receive) > 0;
-        assert!(can_be_received || !self.partition.has_candidate(queue, now));
+        let is_behind = self
+            .model
+            .queue(queue)
+            .is_some_and(|modelled| modelled.has_ended_lease(now));
+        assert!(can_be_received || is_behind || !self.partition.has_candidate(queue, now));
         let places: Vec<Place> = peeked.iter().map(|it| it.place).collect();
         assert!(places.is_sorted());
         self.check_filters(queue, &peeked);

@@ -354,3 +354,35 @@ fn a_handover_carries_the_usage_of_more_groups_than_fit_on_a_page() {
         assert_eq!(deliveries, [1_200, 1]);
     }
 }
+
+#[test]
+fn a_group_alternates_between_the_partitions_that_have_its_messages() {
+    let mut cluster = Cluster::new(
+        QueueKind::Standard,
+        &[(QueueOptions::MAX_IN_FLIGHT_PER_GROUP, "1")],
+    );
+    for at in [0, 1] {
+        cluster.add(at, std::iter::repeat_n("g".to_owned(), 5));
+    }
+    let mut served = Vec::new();
+    for _ in 0..4 {
+        // The first partition always gets the first chance.
+        let (at, delivery) = [0, 1]
+            .into_iter()
+            .find_map(|at| {
+                cluster.hand_over(at);
+                Some((at, cluster.receive(at, 1).pop()?))
+            })
+            .unwrap();
+        cluster.hand_over(1 - at);
+        cluster.apply(
+            at,
+            1,
+            Operation::Delete {
+                handles: vec![delivery.receipt],
+            },
+        );
+        served.push(at);
+    }
+    assert_eq!(served, [0, 1, 0, 1]);
+}

@@ -13,7 +13,10 @@ use crate::error::{ErrorCode, SqsError};
 
 type TagMap = BTreeMap<String, String>;
 
+const OPTION_PREFIX: &str = "Hikyaku.";
 const LETTERS_PER_TYPING_ERROR: usize = 9;
+/// Keys without the prefix are more likely to be meant as they are.
+const LETTERS_PER_TYPING_ERROR_WITHOUT_PREFIX: usize = 15;
 
 /// The option that a tag with this key sets.
 #[must_use]
@@ -27,18 +30,24 @@ pub fn misspelt_option(key: &str) -> Option<&'static str> {
     near_miss(key, Name::options().map(Name::as_str))
 }
 
-/// The name that a key differs from only in case, punctuation, or a typing error for every nine letters; `None` if it is among the names.
+/// The name that a key differs from only in case, punctuation, a suffix or a few typing errors; `None` if it is among the names.
 #[must_use]
 pub fn near_miss(key: &str, names: impl IntoIterator<Item = &'static str>) -> Option<&'static str> {
     let letters = |text: &str| {
         text.replace(|character: char| !character.is_alphanumeric(), "")
             .to_lowercase()
     };
-    let given = letters(key);
+    let (given, has_prefix) = (letters(key), key.starts_with(OPTION_PREFIX));
+    let letters_per_error = if has_prefix {
+        LETTERS_PER_TYPING_ERROR
+    } else {
+        LETTERS_PER_TYPING_ERROR_WITHOUT_PREFIX
+    };
     let close = names.into_iter().filter_map(|name| {
         let wanted = letters(name);
         let distance = strsim::osa_distance(&given, &wanted);
-        (distance <= wanted.len() / LETTERS_PER_TYPING_ERROR).then_some((distance, name))
+        (distance <= wanted.len() / letters_per_error || (has_prefix && given.starts_with(&wanted)))
+            .then_some((distance, name))
     });
     close
         .min()

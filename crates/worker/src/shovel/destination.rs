@@ -103,18 +103,13 @@ fn entry(message: &Message, queue: &Queue) -> Value {
     {
         entry["MessageGroupId"] = group.into();
     }
-    if is_fifo {
+    if is_fifo || settings.deduplicates {
         // The original deduplication id would drop messages that were sent hours apart.
         entry["MessageDeduplicationId"] = id.into();
-    } else {
+    }
+    if !is_fifo {
         // The message has had its delay in the source.
         entry["DelaySeconds"] = 0.into();
-        let own_id = message
-            .attribute("MessageDeduplicationId")
-            .filter(|_| settings.deduplicates || settings.debounces);
-        if let Some(id) = own_id.or(settings.deduplicates.then_some(id)) {
-            entry["MessageDeduplicationId"] = id.into();
-        }
     }
     entry
 }

@@ -145,6 +145,7 @@ impl Node {
         for counts in try_join_all(counts).await? {
             total.add(counts);
         }
+        total.share_limits(&queue.descriptor);
         Ok(total)
     }
 

@@ -17,7 +17,7 @@ use futures_util::future::{join_all, select_all};
 use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{
-    Descriptor, Operation, PartitionId, QueueKind, RECEIVE_BYTES, Reply, SQS_BATCH_SIZE,
+    Counts, Descriptor, Operation, PartitionId, QueueKind, RECEIVE_BYTES, Reply, SQS_BATCH_SIZE,
 };
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -37,6 +37,9 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long other partitions may take to add messages to those that the receive has: their visibility timeout
 /// is running.
 const FILL_TIMEOUT: Duration = Duration::from_millis(500);
+
+/// How long a short poll waits for the delivery turn to reach a partition with messages.
+const TURN_TIMEOUT: Duration = Duration::from_millis(300);
 
 /// How many partitions led on other nodes are asked for more messages. Each costs a request, and a receive
 /// may return less than it could.
@@ -227,8 +230,34 @@ impl Receive<'_> {
         if pending.is_empty() && !pending.cannot_continue() && self.until > Instant::now() {
             self.wait_for_messages(&mut pending, &partitions, None)
                 .await;
+        } else if pending.is_empty()
+            && !pending.cannot_continue()
+            && self.awaits_turn(&partitions).await
+        {
+            let until = Instant::now() + TURN_TIMEOUT;
+            Receive { until, ..*self }
+                .wait_for_messages(&mut pending, &partitions, None)
+                .await;
         }
         pending.finish()
+    }
+
+    /// Whether a short poll has missed messages that lack only the delivery turn.
+    async fn awaits_turn(&self, partitions: &[PartitionId]) -> bool {
+        if !self.request.wait.is_zero() || !self.queue.takes_turns() {
+            return false;
+        }
+        let peeks = partitions
+            .iter()
+            .map(|partition| self.node.router().peek_counts(*partition, self.queue.id));
+        let mut total = Counts::default();
+        join_all(peeks)
+            .await
+            .into_iter()
+            .flatten()
+            .for_each(|counts| total.add(counts));
+        total.share_limits(self.queue);
+        total.receivable() > 0 && !self.queue.paused.queue
     }
 
     /// Gets the missing messages from partitions that have some now.
@@ -243,8 +272,8 @@ impl Receive<'_> {
             .into_iter();
         while self.missing(pending) > 0 && partitions_left.len() > 0 {
             let missing = self.missing(pending);
-            // Each partition could fill the bytes of a large batch by itself.
-            let at_once = if missing > usize::from(SQS_BATCH_SIZE) {
+            // Each partition could fill the bytes of a large batch by itself, and only one has the turn.
+            let at_once = if missing > usize::from(SQS_BATCH_SIZE) || self.queue.takes_turns() {
                 1
             } else {
                 missing

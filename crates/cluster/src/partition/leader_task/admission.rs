@@ -65,6 +65,10 @@ impl LeaderTask {
             Operation::ReadReplays => self.admit_read_replays(call),
             Operation::Turn(TurnCommand::Ask) => self.admit_ask(call),
             Operation::Turn(TurnCommand::Read) => self.admit_read_turn(call),
+            Operation::PutDescriptor(_) if self.descriptor_pause(call.command.queue).is_some() => {
+                let queue = call.command.queue;
+                self.wait_for_descriptor(call, queue);
+            }
             _ if call.forced => self.enqueue(call),
             Operation::Send { .. } | Operation::Deliver(_) => self.admit_send(call),
             Operation::Receive { .. } if call.is_probe() => self.admit_probe(call),
@@ -350,7 +354,12 @@ impl LeaderTask {
     pub(super) fn park_or_answer(&mut self, call: Call, now_ms: u64) {
         let queue = call.command.queue;
         self.advance_if_behind(queue, now_ms);
-        self.ask_for_turn(queue);
+        if self
+            .group
+            .with_machine(|machine| machine.0.awaits_turn(queue))
+        {
+            self.ask_for_turn(queue);
+        }
         match call.wait_until {
             Some(until) if !self.is_cancelled(&call) && until > Instant::now() => {
                 let owner = self.owner_of(queue);

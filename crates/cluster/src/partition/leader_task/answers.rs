@@ -57,7 +57,19 @@ impl LeaderTask {
                 self.advancing.remove(&queue);
             }
             Operation::PutTimers(_) => self.report_due_ticks(),
-            Operation::PutDescriptor(_) => self.wake_relay_if_needed(),
+            Operation::PutDescriptor(_) => {
+                self.wake_relay_if_needed();
+                self.pause_descriptors(queue);
+                if self
+                    .group
+                    .with_machine(|machine| machine.0.may_have_exempt_messages(queue))
+                {
+                    tracing::warn!(
+                        ?queue,
+                        "limits per group do not cover earlier messages with priorities, or beyond 10,000 groups"
+                    );
+                }
+            }
             _ => {}
         }
         match reply {
@@ -155,15 +167,18 @@ impl LeaderTask {
     }
 
     /// Keeps a call until the descriptor of `queue` is here: its own queue or the dead-letter queue.
-    fn wait_for_descriptor(&mut self, mut call: Call, queue: QueueId) {
+    pub(super) fn wait_for_descriptor(&mut self, mut call: Call, queue: QueueId) {
         call.granted = false;
         let waiting = self.without_descriptor.entry(queue).or_default();
         waiting.push(call);
         if waiting.len() == 1 {
-            let control = self.view.control.clone();
-            self.fetches.push(Box::pin(
-                async move { (queue, control.describe(queue).await) },
-            ));
+            let (control, pause) = (self.view.control.clone(), self.descriptor_pause(queue));
+            self.fetches.push(Box::pin(async move {
+                if let Some(until) = pause {
+                    tokio::time::sleep_until(until).await;
+                }
+                (queue, control.describe(queue).await)
+            }));
         }
     }
 

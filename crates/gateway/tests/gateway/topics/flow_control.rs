@@ -82,6 +82,21 @@ async fn the_id_of_a_publish_is_deduplicated_or_debounced_with_that_of_a_send() 
     }
 }
 
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_id_of_a_topic_that_deduplicates_per_group_counts_per_group() {
+    let fixture = Fixture::start().await;
+    let topic = subscribed(&fixture).await;
+    fixture.sns(BOB, "SetTopicAttributes", json!({ "TopicArn": topic, "AttributeName": "FifoThroughputScope", "AttributeValue": "MessageGroup" })).await;
+    set(&fixture, "Hikyaku.DeduplicationSeconds", "60").await;
+    for group in ["g", "h"] {
+        let request = json!({ "TopicArn": topic, "Message": group, "MessageGroupId": group.repeat(128), "MessageDeduplicationId": "1".repeat(128) });
+        fixture.sns(BOB, "Publish", request).await;
+    }
+    for _ in 0..2 {
+        assert_eq!(receive(&fixture, 1).await.len(), 1);
+    }
+}
+
 fn failed_ids(response: &Value) -> Vec<&Value> {
     response["Failed"]
         .as_array()

@@ -80,6 +80,13 @@ impl MoveTaskBlocked {
     fn make_place(&self, state: &mut ClusterState, target: QueueId) {
         if let Some(mut record) = state.queue(target).cloned() {
             record.descriptor.accept_transfers(self.partition);
+            // A restore puts dead letters into other partitions than they came from.
+            if state
+                .queue(self.queue)
+                .is_some_and(|from| from.descriptor.defers_retention())
+            {
+                state.allow_split_groups(&mut record);
+            }
             state.change(record);
         }
         // Last, because the queue's own dead-letter queue follows it and may be the one of this

@@ -90,7 +90,17 @@ impl StartMoveTask {
             destination: self.destination,
             sources: BTreeMap::new(),
         });
-        Ok(state.change(record))
+        let version = state.change(record);
+        if let Some(mut target) = self
+            .destination
+            .and_then(|queue| state.queue(queue))
+            .cloned()
+            && target.descriptor.keeps_groups_whole()
+        {
+            state.allow_split_groups(&mut target);
+            state.change(target);
+        }
+        Ok(version)
     }
 }
 

@@ -18,6 +18,7 @@ impl AcceptTransfers {
     pub(crate) fn apply(self, state: &mut ClusterState) -> Option<u64> {
         let mut record = state.queue(self.queue)?.clone();
         record.descriptor.accept_transfers(self.partition);
+        state.allow_split_groups(&mut record);
         Some(state.change(record))
     }
 }

@@ -58,6 +58,23 @@ impl ClusterState {
         record.descriptor.set_held_source(is_held);
         let is_exact = self.has_exact_limits(record);
         record.descriptor.set_exact_limits(is_exact);
+        if self.sources_split_groups(record) {
+            record.descriptor.allow_split_groups();
+        }
+    }
+
+    /// Whether dead letters may split the groups of a queue whose descriptor does not say so yet.
+    fn sources_split_groups(&self, record: &QueueRecord) -> bool {
+        self.formats.supports(Feature::ExactLimits)
+            && record.descriptor.keeps_groups_whole()
+            && self.has_sources(record)
+    }
+
+    /// Prepares a queue for messages that move to it in any partition.
+    pub(crate) fn allow_split_groups(&self, record: &mut QueueRecord) {
+        if self.formats.supports(Feature::ExactLimits) {
+            record.descriptor.allow_split_groups();
+        }
     }
 
     fn has_exact_limits(&self, record: &QueueRecord) -> bool {
@@ -168,6 +185,7 @@ impl ClusterState {
             && self.redrive(record) == record.descriptor.redrive
             && self.has_closed_fifo_target(record) == record.descriptor.is_held_source()
             && self.has_exact_limits(record) == record.descriptor.has_exact_limits()
+            && !self.sources_split_groups(record)
             && self.kind(record) == record.descriptor.kind;
         (!is_current).then_some(record)
     }

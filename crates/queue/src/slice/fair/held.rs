@@ -58,6 +58,11 @@ impl FairGroups {
         self.cap.is_some() || self.burst.is_some()
     }
 
+    pub fn has_visible_in(&self, key: &str) -> bool {
+        self.find_slot(key)
+            .is_some_and(|slot| self.group(slot).visible() > 0)
+    }
+
     /// Charges a group for a message, before [`Self::hand_out`].
     pub fn take_token(&mut self, slot: u32, rates: &mut GroupRates, now: u64) {
         let until = rates.take(self.key(slot), 1, now);

@@ -87,6 +87,10 @@ impl Fifo {
         }
     }
 
+    pub fn group_count(&self) -> usize {
+        self.oldest.len()
+    }
+
     /// The slots of the groups by their oldest message, from one on.
     pub fn heads_from(&self, head: PackedName) -> impl Iterator<Item = (PackedName, u32)> {
         self.oldest.range_from(head)

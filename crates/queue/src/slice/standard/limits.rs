@@ -6,7 +6,7 @@ use super::Standard;
 use crate::codec::{DecodeError, Reader};
 use crate::limits::{LIMITED_GROUPS_MAX, Limit};
 use crate::messages::tracked::TrackedMessage;
-use crate::slice::fair::FairGroups;
+use crate::slice::fair::{FairGroups, GROUPS_MAX};
 use crate::slice::group_rates::GroupRates;
 
 impl Standard {
@@ -71,7 +71,13 @@ impl Standard {
         slot.is_some_and(|slot| self.is_slot_full(slot, now))
     }
 
-    /// The same for the group of a message.
+    /// Whether a limited group had visible messages at the last advance.
+    pub fn has_visible_in_group(&self, key: &str) -> bool {
+        self.limited_groups()
+            .is_some_and(|fair| fair.has_visible_in(key))
+    }
+
+    /// Whether the group of a message is at its cap.
     pub fn is_in_full_group(&self, tracked: TrackedMessage, now: u64) -> bool {
         tracked
             .fair_group()
@@ -88,6 +94,11 @@ impl Standard {
     pub fn rejects_group(&self, key: &str) -> bool {
         self.limited_groups()
             .is_some_and(|fair| fair.len() >= LIMITED_GROUPS_MAX && fair.find_slot(key).is_none())
+    }
+
+    /// Whether it has as many groups as it tracks without limits, and messages without one.
+    pub fn may_have_lost_groups(&self) -> bool {
+        self.fair().is_some_and(|fair| fair.len() >= GROUPS_MAX) && !self.untouched.is_empty()
     }
 
     /// The visible messages that the limits of their groups hold.

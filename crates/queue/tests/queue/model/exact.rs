@@ -44,6 +44,10 @@ impl Queue {
         self.descriptor.takes_turns() && !self.exact.is_holder
     }
 
+    pub fn has_ended_lease(&self, now: u64) -> bool {
+        self.exact.leases.iter().any(|lease| lease.deadline <= now)
+    }
+
     pub fn fence(&self) -> u64 {
         self.exact.fence
     }
@@ -152,7 +156,7 @@ impl Queue {
         if self.has_cap() {
             usage.slots = (self.in_flight(now) + self.exact.leases.len()) as u32;
         }
-        if self.options().limits.max_in_flight_per_group.is_some() {
+        if let Some(cap) = self.options().limits.max_in_flight_per_group {
             for leases in [
                 self.leases_of(self.of_priority(DEFAULT_PRIORITY), now),
                 self.exact.leases.clone(),
@@ -162,6 +166,21 @@ impl Queue {
                     *slots.entry(group.into()).or_default() += 1;
                 }
                 usage.group_slots.extend(slots);
+            }
+            for (group, slots) in &self.exact.elsewhere {
+                let Some(group) = group.as_deref() else {
+                    continue;
+                };
+                let has_visible = self.messages.iter().any(|message| {
+                    message.limited_group() == Some(group) && self.visible_at(message) <= now
+                });
+                if (cap as usize..u32::MAX as usize).contains(slots)
+                    && has_visible
+                    && !self.is_fifo()
+                    && !self.descriptor.paused.queue
+                {
+                    usage.group_slots.push((group.into(), u32::MAX.into()));
+                }
             }
         }
         let splits_groups =

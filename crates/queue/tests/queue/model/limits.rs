@@ -211,7 +211,8 @@ impl Queue {
         };
         of_groups
             .min(groups.len())
-            .min(self.allowance(None, now, &[]))
+            .min(self.slots(None, now, &[]))
+            .min(self.tokens(None, now))
     }
 
     /// The queue at a time ahead of the log.
@@ -235,8 +236,19 @@ impl Queue {
                 .filter(|message| message.message_group == id);
             let (in_flight, waiting): (Vec<_>, Vec<_>) =
                 of_group.partition(|message| self.is_in_flight(message, now));
+            let is_limited = self
+                .messages
+                .iter()
+                .any(|message| message.limited_group() == Some(id));
             let rooms = [
-                (Limit::MaxInFlightPerGroup, self.slots(Some(id), now, &[])),
+                (
+                    Limit::MaxInFlightPerGroup,
+                    if is_limited {
+                        self.slots(Some(id), now, &[])
+                    } else {
+                        usize::MAX
+                    },
+                ),
                 (Limit::RatePerGroup, self.tokens(Some(id), now)),
                 (Limit::MaxInFlight, self.slots(None, now, &[])),
                 (Limit::Rate, self.tokens(None, now)),
@@ -275,7 +287,7 @@ impl Queue {
     /// Whether retention or a backoff may hide a message by `now`, or a lease end, which a leader learns only from the next entry.
     pub fn may_hide_by(&self, now: u64) -> bool {
         let has_backoff = self.options().backoff.is_some();
-        self.exact.leases.iter().any(|lease| lease.deadline <= now)
+        self.has_ended_lease(now)
             || self.messages.iter().any(|message| {
                 let times_out =
                     self.is_in_flight(message, self.passed_to) && !self.is_in_flight(message, now);

@@ -90,7 +90,7 @@ impl Queue {
                 .iter()
                 .any(|remembered| remembered.sent_at + window_ms <= now)
             || self.buckets.iter().any(|bucket| bucket.is_full(now))
-            || self.exact.leases.iter().any(|lease| lease.deadline <= now)
+            || self.has_ended_lease(now)
             || self
                 .attempts
                 .iter()
