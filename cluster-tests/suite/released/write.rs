@@ -192,6 +192,9 @@ async fn writes_a_fixture() -> anyhow::Result<()> {
     super::dead_letter_order::fill(&servers[0]).await?;
     super::tenant_shares::fill(&servers[0]).await?;
     super::grants::fill(&servers[0]).await?;
+    // The checks consume messages, and the backlogs have to wait nevertheless.
+    let limit = ["tenant", "limits", "default", "--stored-bytes", "10000"];
+    operate(&admin, &limit).await?.well()?;
     super::options::start_replay(&servers[0])?;
 
     for server in &mut servers {

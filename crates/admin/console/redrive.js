@@ -9,7 +9,10 @@ import { poll } from "./polling.js";
 import { arnOf } from "./queue_actions.js";
 
 /** The reasons of a redrive that has skipped messages. */
-const SOURCE_FAILURES = ["CouldNotDetermineMessageSource", "AWS.SimpleQueueService.NonExistentQueue"];
+const SOURCE_FAILURES = [
+  "CouldNotDetermineMessageSource",
+  "AWS.SimpleQueueService.NonExistentQueue",
+];
 
 /** @typedef {import("./types.js").MoveTask} MoveTask */
 
@@ -58,7 +61,9 @@ export function moveProgress(tenant, queue) {
     const all = Math.max(moved, task.ApproximateNumberOfMessagesToMove ?? moved);
     const progress = `${count(moved)} of ${count(all)} messages moved`;
     const hasSkipped = !task.DestinationArn && SOURCE_FAILURES.includes(task.FailureReason ?? "");
-    const remedy = hasSkipped ? `. The ${count(all - moved)} left have no source queue: redrive them to a chosen queue` : "";
+    const remedy = hasSkipped
+      ? `. The ${count(all - moved)} left have no source queue: redrive them to a chosen queue`
+      : "";
     const endings = {
       RUNNING: progress,
       CANCELLING: `${progress}; cancelling`,
