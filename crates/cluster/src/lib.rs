@@ -37,6 +37,7 @@ mod router;
 mod rule_targets;
 mod state_machines;
 pub mod trace;
+mod turn_requests;
 
 pub use api::backup::NoLeader;
 pub use api::encryption::ChangeKeysError;

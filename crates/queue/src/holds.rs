@@ -2,9 +2,9 @@
 //! dead-letter queue, whose new dead letters would overtake the restored ones.
 
 use crate::descriptor::Descriptor;
+use crate::exact_limits::{EXACT_LIMITS, SPLIT_GROUPS};
 use crate::extensions::ExtensionTag;
 use crate::format::{Feature, FormatLevel};
-use crate::limits::{EXACT_LIMITS, SPLIT_GROUPS};
 
 /// Of a restored queue: whether it is still closed.
 const CLOSED: ExtensionTag = ExtensionTag::new(Feature::RestoreHolds, 50);

@@ -18,6 +18,7 @@ mod codec;
 mod coded;
 mod command;
 mod descriptor;
+mod exact_limits;
 mod extensions;
 mod format;
 mod handle;

@@ -7,8 +7,7 @@
 mod choice;
 mod handover;
 
-use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_metadata::{GroupKey, TenantId};
@@ -28,20 +27,6 @@ const RETRY_BLOCKED_INTERVAL: Duration = Duration::from_secs(5);
 /// A handover of several pages is followed by a turn that is at least so many times as long.
 const LONG_HANDOVER_FACTOR: u32 = 4;
 
-/// The requests for handovers that this node has received.
-#[derive(Default)]
-pub struct TurnRequests {
-    state: Mutex<Requests>,
-    has_new_jobs: Notify,
-}
-
-#[derive(Default)]
-struct Requests {
-    /// How to wake the job of each queue.
-    wakers: BTreeMap<QueueId, Weak<Notify>>,
-    new_jobs: Vec<(QueueId, PartitionId, Arc<Notify>)>,
-}
-
 /// Passes the turn of one queue.
 #[derive(Clone)]
 struct TurnJob {
@@ -56,46 +41,25 @@ struct TurnJob {
     due_in: Option<Duration>,
 }
 
-impl TurnRequests {
-    /// Wakes the job of a queue whose first partition, `home`, is led here, or starts one.
-    pub fn add(&self, queue: QueueId, home: PartitionId) {
-        let mut state = self.state();
-        if let Some(requested) = state.wakers.get(&queue).and_then(Weak::upgrade) {
-            return requested.notify_one();
-        }
-        let requested = Arc::new(Notify::new());
-        state.wakers.insert(queue, Arc::downgrade(&requested));
-        state.new_jobs.push((queue, home, requested));
-        self.has_new_jobs.notify_one();
-    }
-
-    fn state(&self) -> MutexGuard<'_, Requests> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// Starts the requested jobs. Runs until it is dropped.
 pub async fn supervise_turns(view: Arc<ClusterView>) {
     let (mut jobs, mut numbers) = (Jobs::new(Arc::clone(&view)), 0_u64..);
     loop {
-        view.turn_requests.has_new_jobs.notified().await;
-        let new_jobs = {
-            let mut state = view.turn_requests.state();
-            state.wakers.retain(|_, waker| waker.strong_count() > 0);
-            std::mem::take(&mut state.new_jobs)
-        };
-        let new_jobs = new_jobs
-            .into_iter()
-            .map(|(queue, home, requested)| TurnJob {
-                view: Arc::clone(&view),
-                queue,
-                home,
-                requested,
-                requested_at: Instant::now(),
-                rounds: Rounds::default(),
-                forgotten_at: Instant::now(),
-                due_in: Some(Duration::ZERO),
-            });
+        let new_jobs =
+            view.turn_requests
+                .new_jobs()
+                .await
+                .into_iter()
+                .map(|(queue, home, requested)| TurnJob {
+                    view: Arc::clone(&view),
+                    queue,
+                    home,
+                    requested,
+                    requested_at: Instant::now(),
+                    rounds: Rounds::default(),
+                    forgotten_at: Instant::now(),
+                    due_in: Some(Duration::ZERO),
+                });
         jobs.start(
             new_jobs
                 .zip(&mut numbers)

@@ -6,7 +6,6 @@ use hikyaku_raft::Peers;
 use std::sync::atomic::AtomicU64;
 
 use crate::clock::LogClock;
-use crate::delivery_turns::TurnRequests;
 use crate::encryption::data_keys::DataKeys;
 use crate::health::Conditions;
 use crate::limits::background::Background;
@@ -18,6 +17,7 @@ use crate::metadata::held_snapshots::HeldSnapshots;
 use crate::partition::{Expirations, Wakeups};
 use crate::ports::{Clock, CollectorSlot, Entropy};
 use crate::router::Router;
+use crate::turn_requests::TurnRequests;
 
 /// Shared by the tasks of a node.
 pub struct ClusterView {

@@ -27,7 +27,7 @@ use super::snapshot_monitor::monitor_snapshots;
 use super::spread_scaler::{BUSY_QUEUES_WAITING, SpreadScaler};
 use super::volume_monitor::monitor_volume;
 use super::zone_monitor::monitor_zones;
-use crate::delivery_turns::{TurnRequests, supervise_turns};
+use crate::delivery_turns::supervise_turns;
 use crate::encryption::data_keys::DataKeys;
 use crate::encryption::monitor::monitor_keys;
 use crate::issuers::fetcher::{Fetcher, IssuerClient};
@@ -48,6 +48,7 @@ use crate::router::leader_table::GroupRoute;
 use crate::router::return_unread::return_unread;
 use crate::router::stored_bytes::StoredBytes;
 use crate::state_machines::{METADATA_GROUP, group_of};
+use crate::turn_requests::TurnRequests;
 
 impl Node {
     /// Starts a node. Without replicas it is a router.

@@ -8,6 +8,7 @@ mod forced;
 mod memory;
 mod proposing;
 mod timers;
+mod turn_asks;
 mod turns;
 mod waking;
 
@@ -127,7 +128,7 @@ pub struct LeaderTask {
     space_entry_at: Instant,
     /// Queues for which [`Self::advance_if_behind`] has a command under way. Housekeeping forgets those that failed.
     advancing: BTreeSet<QueueId>,
-    turn_asks: turns::TurnAsks,
+    turn_asks: turn_asks::TurnAsks,
     descriptor_pauses: BTreeMap<TenantId, Instant>,
 }
 
@@ -209,7 +210,7 @@ impl LeaderTask {
             receive_throttle: Default::default(),
             space_entry_at: Instant::now(),
             advancing: BTreeSet::new(),
-            turn_asks: turns::TurnAsks::default(),
+            turn_asks: turn_asks::TurnAsks::default(),
             descriptor_pauses: BTreeMap::new(),
         }
     }

@@ -20,7 +20,7 @@ use crate::messages::transferred::TransferredMessages;
 use crate::outbox::Outboxes;
 use crate::requests::Requests;
 use crate::slice::fair::FairGroups;
-use crate::slice::move_scan::SCAN_START;
+use crate::slice::scan_position::SCAN_START;
 use crate::slice::timers::NextWork;
 use crate::slice::{Slice, TaskProgress};
 

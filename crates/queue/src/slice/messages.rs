@@ -13,7 +13,7 @@ use crate::slice::dead_lettering::{DeadLettering, RemovedMessage};
 use crate::slice::fair::{FairGroups, NoisyCounts};
 use crate::slice::fifo::Fifo;
 use crate::slice::group_rates::GroupRates;
-use crate::slice::occupied::Lease;
+use crate::slice::lease::Lease;
 use crate::slice::standard::Standard;
 use crate::slice::throttled::ThrottledGroups;
 

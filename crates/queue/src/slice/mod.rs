@@ -16,6 +16,8 @@ pub(crate) mod fair;
 pub(crate) mod fifo;
 mod flow_control;
 mod group_rates;
+mod lease;
+mod leasing;
 pub(crate) mod messages;
 pub(crate) mod move_scan;
 mod occupied;
@@ -24,11 +26,13 @@ pub(crate) mod peek;
 pub(crate) mod receive_attempts;
 mod recent;
 pub(crate) mod replay;
+pub(crate) mod scan_position;
 pub(crate) mod standard;
 mod throttled;
 pub(crate) mod timers;
 mod token_bucket;
 mod turn;
+mod turn_state;
 
 use crate::descriptor::{Descriptor, QueueKind};
 use crate::ids::{MoveTaskId, PackedName};
@@ -45,9 +49,9 @@ use dead_lettering::{CarriedOptions, RemovedMessage};
 use debounce::DebouncedIds;
 use deduplication::Deduplication;
 pub(crate) use messages::Messages;
-use move_scan::{SCAN_START, ScanPosition};
 use option_state::OptionState;
 use replay::Replay;
+use scan_position::{SCAN_START, ScanPosition};
 
 /// How long an empty slice is kept after its last command.
 const IDLE_LIFE_MS: u64 = 10 * 60 * 1_000;

@@ -10,11 +10,7 @@ use crate::descriptor::MoveOrder;
 use crate::ids::PackedName;
 use crate::options::Priority;
 use crate::slice::messages::Messages;
-
-/// A lane, and a message in it.
-pub(crate) type ScanPosition = (u64, PackedName);
-
-pub(crate) const SCAN_START: ScanPosition = (0, PackedName::BEFORE_ALL);
+use crate::slice::scan_position::ScanPosition;
 
 /// The most messages that one step skips: a few milliseconds of work.
 const SKIPS_MAX: usize = 20_000;

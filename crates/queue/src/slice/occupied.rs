@@ -3,45 +3,25 @@
 
 use std::sync::Arc;
 
-use super::Slice;
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::coded::{Coded, fields};
+use crate::coded::Coded;
 use crate::ids::PackedName;
 use crate::messages::chunked_map::ChunkedMap;
-use crate::messages::tracked::TrackedMessage;
 use crate::shared::SharedMap;
+use crate::slice::lease::Lease;
 use crate::slice::messages::Messages;
 
 /// Estimated memory of a lease, or of a group's slots elsewhere, with its key and its entries in the maps.
 const ENTRY_BYTES: usize = 200;
-
-/// A consumer's hold on a removed message.
-#[derive(Debug, Clone)]
-pub(crate) struct Lease {
-    deadline: u64,
-    receive_number: u32,
-    group: Option<Arc<str>>,
-}
 
 /// See the module.
 #[derive(Debug, Default, Clone)]
 pub(crate) struct OccupiedSlots {
     pub elsewhere: u64,
     pub groups_elsewhere: SharedMap<Arc<str>, u64>,
-    leases: SharedMap<PackedName, Lease>,
-    by_deadline: ChunkedMap<(u64, PackedName), ()>,
+    pub leases: SharedMap<PackedName, Lease>,
+    pub by_deadline: ChunkedMap<(u64, PackedName), ()>,
     pub leases_by_group: SharedMap<Arc<str>, u64>,
-}
-
-impl Lease {
-    /// That of a message, if it is in flight.
-    pub fn of(tracked: TrackedMessage, group: Option<Arc<str>>, now: u64) -> Option<Self> {
-        tracked.is_in_flight(now).then(|| Self {
-            deadline: tracked.visible_at,
-            receive_number: tracked.receive_number(),
-            group,
-        })
-    }
 }
 
 impl OccupiedSlots {
@@ -107,7 +87,7 @@ impl OccupiedSlots {
         }
     }
 
-    fn add_lease(&mut self, name: PackedName, lease: Lease, messages: &mut Messages) {
+    pub fn add_lease(&mut self, name: PackedName, lease: Lease, messages: &mut Messages) {
         if let Some(key) = &lease.group {
             let leases = self.leases_by_group.get(key).unwrap_or(&0) + 1;
             self.leases_by_group.insert(Arc::clone(key), leases);
@@ -117,7 +97,7 @@ impl OccupiedSlots {
         self.leases.insert(name, lease);
     }
 
-    fn end_lease(&mut self, name: PackedName, messages: &mut Messages) {
+    pub fn end_lease(&mut self, name: PackedName, messages: &mut Messages) {
         let lease = self.leases.remove(&name).expect("only a known lease ends");
         self.by_deadline.remove((lease.deadline, name));
         if let Some(key) = &lease.group {
@@ -156,98 +136,3 @@ impl OccupiedSlots {
         Ok(slots)
     }
 }
-
-impl Slice {
-    /// `None` unless the limits are exact.
-    pub(super) fn occupied(&self) -> Option<&OccupiedSlots> {
-        self.option_state.as_ref()?.occupied.as_deref()
-    }
-
-    pub(super) fn occupied_mut(&mut self) -> Option<(&mut OccupiedSlots, &mut Messages)> {
-        Some((
-            self.option_state.as_mut()?.occupied.as_deref_mut()?,
-            &mut self.messages,
-        ))
-    }
-
-    /// Whether a lease has ended since the last advance, so that a receive may find a message.
-    pub(super) fn may_free_slots(&self, now: u64) -> bool {
-        let next_end = self.occupied().and_then(OccupiedSlots::next_end);
-        next_end.is_some_and(|end| end <= now)
-            && !self.lacks_turn()
-            && self.by_priority().any(|messages| messages.visible(now) > 0)
-    }
-
-    /// The leases of all messages in flight.
-    pub(super) fn leases_in_flight(&self, now: u64) -> Vec<(PackedName, Lease)> {
-        let leases = self.by_priority().flat_map(|messages| {
-            messages
-                .tracked()
-                .in_flight_after(now)
-                .filter_map(move |(name, tracked)| {
-                    let group = messages
-                        .fair()
-                        .zip(tracked.fair_group())
-                        .map(|(fair, slot)| fair.key(slot));
-                    Some((name, Lease::of(tracked, group, now)?))
-                })
-        });
-        leases.collect()
-    }
-
-    /// Keeps the slots of removed messages, if there is a cap.
-    pub(super) fn keep_leases(&mut self, leases: Vec<(PackedName, Lease)>) {
-        if self.limits().has_cap()
-            && let Some((slots, messages)) = self.occupied_mut()
-        {
-            for (name, lease) in leases {
-                slots.add_lease(name, lease, messages);
-            }
-        }
-    }
-
-    /// Frees the slots of leases that have ended, at most `budget`.
-    pub(super) fn end_passed_leases(&mut self, now: u64, budget: &mut usize) {
-        let Some((slots, messages)) = self.occupied_mut() else {
-            return;
-        };
-        while *budget > 0
-            && let Some(((deadline, name), ())) = slots.by_deadline.first()
-            && deadline <= now
-        {
-            slots.end_lease(name, messages);
-            *budget -= 1;
-        }
-    }
-
-    /// Lets the lease of a delivery end at another time. Returns whether there is one.
-    pub fn change_lease(
-        &mut self,
-        name: PackedName,
-        receive_number: u32,
-        deadline: u64,
-        now: u64,
-    ) -> bool {
-        let Some((slots, messages)) = self.occupied_mut() else {
-            return false;
-        };
-        let Some(lease) = slots
-            .leases
-            .get_mut(&name)
-            .filter(|lease| lease.receive_number == receive_number)
-        else {
-            return false;
-        };
-        if deadline <= now {
-            slots.end_lease(name, messages);
-        } else {
-            slots
-                .by_deadline
-                .remove((std::mem::replace(&mut lease.deadline, deadline), name));
-            slots.by_deadline.insert((deadline, name), ());
-        }
-        true
-    }
-}
-
-fields! { Lease { deadline, receive_number, group } }

@@ -18,7 +18,7 @@ use crate::slice::occupied::OccupiedSlots;
 use crate::slice::replay::Replay;
 use crate::slice::standard::Standard;
 use crate::slice::token_bucket::TokenBucket;
-use crate::slice::turn::Turn;
+use crate::slice::turn_state::Turn;
 
 /// Announces keyed timers. It stands where the number of priorities does otherwise, which is at most 3.
 const HAS_TIMERS: u8 = 64;

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::Slice;
-use crate::coded::fields;
 use crate::reply::Reply;
 use crate::slice::messages::Messages;
 use crate::slice::occupied::OccupiedSlots;
+use crate::slice::turn_state::Turn;
 use crate::turn::{LimitUsage, TURN_MS, TurnStatus};
 
 /// The most message groups in each list of a page.
@@ -16,34 +16,6 @@ const PAGE_VISITS: usize = 10_000;
 
 /// See [`LimitUsage::group_slots`]. A claim is not answered with another, so that one of them proceeds.
 const CLAIM: u64 = u32::MAX as u64;
-
-/// See [`TurnStatus`].
-#[derive(Debug, Default, Clone, Copy)]
-pub(crate) struct Turn {
-    fence: u64,
-    pub is_holder: bool,
-    number: u64,
-    /// The number of its latest turn with a delivery.
-    served: u64,
-    /// Log time of that delivery. It outlasts descriptors, or frequent changes would favour the first partition.
-    delivered_at: Option<u64>,
-    deliveries: u64,
-    /// Log time at which the latest turn began.
-    since: u64,
-}
-
-impl Turn {
-    /// The fence never repeats, even if the slice is dropped and made again: an entry has fewer than 2^16 commands.
-    fn move_fence(&mut self, index: u64) {
-        self.fence = self.fence.saturating_add(1).max(index << 16);
-    }
-
-    pub fn count_deliveries(&mut self, deliveries: usize, now: u64) {
-        self.delivered_at = Some(now);
-        self.deliveries = self.deliveries.saturating_add(deliveries as u64);
-        self.served = self.number;
-    }
-}
 
 impl Slice {
     fn turn(&self) -> Option<&Turn> {
@@ -252,5 +224,3 @@ impl Page<'_> {
         list
     }
 }
-
-fields! { Turn { fence, is_holder, number, served, delivered_at, deliveries, since } }

@@ -1,12 +1,9 @@
 //! Asks for the delivery turn of queues whose partitions take turns, and responds to the job that passes it.
 
-use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures_util::future::BoxFuture;
-use futures_util::stream::FuturesUnordered;
 use hikyaku_queue::{Operation, QueueId, Reply, TurnCommand};
 use tokio::time::{sleep, timeout};
 
@@ -20,15 +17,6 @@ const ASK_PAUSE: Duration = Duration::from_millis(10);
 const ASK_LIMIT: Duration = Duration::from_secs(2);
 /// Once in so many housekeepings, even messages that no poll waits for ask: autoscalers count only those of the holder.
 const UNPOLLED_INTERVAL: u64 = 15;
-
-/// The requests of one partition.
-#[derive(Default)]
-pub(super) struct TurnAsks {
-    pub in_progress: FuturesUnordered<BoxFuture<'static, QueueId>>,
-    /// For each of their queues, whether another request is to follow.
-    repeats: BTreeMap<QueueId, bool>,
-    housekeepings: u64,
-}
 
 impl LeaderTask {
     /// Has the turn of a queue looked at, if its partitions take turns.

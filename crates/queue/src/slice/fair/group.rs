@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::round_robin::Place;
+use super::places::Place;
 use crate::ids::PackedName;
 use crate::messages::untouched::UntouchedMessages;
 

@@ -27,6 +27,7 @@ mod group;
 mod held;
 mod noise;
 mod orders;
+mod places;
 mod round_robin;
 
 use std::collections::BTreeSet;
@@ -42,7 +43,7 @@ use crate::slice::throttled::ThrottledGroups;
 use group::{Due, GROUP_BYTES, Group, Processing};
 
 pub(crate) use noise::NoisyCounts;
-use round_robin::RoundRobin;
+use places::RoundRobin;
 
 /// The most message groups that a slice without limits knows: 5 MB at some 500 bytes each.
 pub(crate) const GROUPS_MAX: usize = 10_000;

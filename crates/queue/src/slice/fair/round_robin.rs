@@ -4,22 +4,11 @@
 //! enough to be noisy. So the next delivery goes to the group that has been ready for longest, and puts it last. Messages without a
 //! group count as one group. Noisy groups still come after all others.
 
+use super::places::{Place, RoundRobin};
 use super::{Candidates, FairGroups};
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
-use crate::ids::PackedName;
 use crate::messages::chunked_map::ChunkedMap;
-
-/// A ready group's place: whether it is noisy, since when it has waited, and one of its messages to break ties.
-pub(super) type Place = (bool, u64, PackedName);
-
-/// See the module.
-#[derive(Debug, Clone)]
-pub(super) struct RoundRobin {
-    /// The groups that may deliver a message.
-    ready: ChunkedMap<Place, u32>,
-    ungrouped_since: u64,
-}
 
 impl FairGroups {
     /// Turning it on visits every group.

@@ -40,7 +40,7 @@ use crate::shared::{HashIndex, SharedDeque};
 use crate::slice::dead_lettering::{CarriedOptions, RemovedMessage};
 use crate::slice::deduplication::Deduplication;
 use crate::slice::group_rates::GroupRates;
-use crate::slice::occupied::Lease;
+use crate::slice::lease::Lease;
 use crate::slice::receive_attempts::Attempts;
 use crate::slice::throttled::ThrottledGroups;
 use group::{GROUP_BYTES, Group};

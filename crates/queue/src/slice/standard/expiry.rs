@@ -3,7 +3,7 @@
 use super::Standard;
 use crate::ids::PackedName;
 use crate::slice::dead_lettering::DeadLettering;
-use crate::slice::occupied::Lease;
+use crate::slice::lease::Lease;
 
 impl Standard {
     /// Removes a tracked message at the end of its retention, and returns its lease if it is in flight.

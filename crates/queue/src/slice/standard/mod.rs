@@ -34,7 +34,7 @@ use crate::shared::SharedMap;
 use crate::slice::dead_lettering::{CarriedOptions, DeadLettering, RemovedMessage};
 use crate::slice::fair::{Candidates, FairGroups, NoisyCounts};
 use crate::slice::group_rates::GroupRates;
-use crate::slice::occupied::Lease;
+use crate::slice::lease::Lease;
 
 /// Memory of a transferred message's entry in the order by age, which is 7/8 full.
 const TRANSFERRED_AGE_BYTES: usize = 16 * 8 / 7;

@@ -2,30 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use hikyaku_queue::{LimitUsage, Name, ReceiptHandle, Reply, TurnCommand};
+use hikyaku_queue::{LimitUsage, ReceiptHandle, Reply, TurnCommand};
 
+use super::exact_state::Lease;
 use super::{DEFAULT_PRIORITY, Message, Queue};
-
-/// A slot that no message here occupies.
-#[derive(Debug, Clone)]
-pub(super) struct Lease {
-    name: Name,
-    number: u32,
-    pub deadline: u64,
-    group: Option<String>,
-}
-
-#[derive(Debug, Clone, Default)]
-pub(super) struct Exact {
-    pub leases: Vec<Lease>,
-    /// By group; `None` for the queue.
-    pub elsewhere: BTreeMap<Option<String>, usize>,
-    fence: u64,
-    is_holder: bool,
-    number: u64,
-    /// Since when each ready group has waited; `None` for the messages without a group.
-    pub waiting: BTreeMap<Option<String>, u64>,
-}
 
 impl Queue {
     fn is_exact(&self) -> bool {

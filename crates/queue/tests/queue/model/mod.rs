@@ -2,6 +2,7 @@
 //! indexes, nothing kept that can be found by looking.
 
 mod exact;
+mod exact_state;
 mod fair;
 mod flights;
 mod history;
@@ -171,7 +172,7 @@ pub struct Queue {
     removed: Vec<Name>,
     /// The move task, the entry that brought it, and how many messages it moved.
     moving: Option<(MoveTaskId, u64, u64)>,
-    exact: exact::Exact,
+    exact: exact_state::Exact,
     /// Of the model.
     level: FormatLevel,
 }
