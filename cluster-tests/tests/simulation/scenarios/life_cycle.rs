@@ -106,8 +106,11 @@ pub fn panics(seed: u64) -> Outcome {
     assert_eq!(cluster.expect_exit(leader), Ended::Stopped);
     cluster.start(leader);
 
-    // The condition ends ten minutes after the last restart.
-    cluster.sleep(Duration::from_secs(600));
+    // The condition ends ten minutes after the last restart. A panic that still awaits its task may come with the first sleep.
+    for _ in 0..2 {
+        cluster.run_for(Duration::from_secs(3));
+        cluster.sleep(Duration::from_secs(600));
+    }
     cluster.finish()
 }
 

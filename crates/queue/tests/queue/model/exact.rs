@@ -163,8 +163,10 @@ impl Queue {
                 }
             }
         }
-        let splits_groups =
-            !self.is_fifo() || self.descriptor.visited().count() > self.descriptor.spread.len();
+        let width = self.descriptor.spread.len();
+        let splits_groups = !self.is_fifo()
+            || self.descriptor.visited().count() > width
+            || (width > 1 && !self.descriptor.keeps_groups_whole());
         for bucket in self.buckets.iter().filter(|_| has_buckets) {
             match &bucket.group {
                 None => usage.missing_ticks = bucket.missing_parts(now),
