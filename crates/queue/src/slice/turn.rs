@@ -14,7 +14,7 @@ const PAGE_GROUPS: usize = 500;
 /// The most that a page visits for one list: well under a millisecond of work.
 const PAGE_VISITS: usize = 10_000;
 
-/// See [`LimitUsage::group_slots`]. A claim is not answered with another, so that one of them proceeds.
+/// See [`LimitUsage::group_slots`]. A partition that receives a claim makes none for that group, so two cannot block each other.
 const CLAIM: u64 = u32::MAX as u64;
 
 impl Slice {

@@ -5,6 +5,7 @@
 //! With several, the partitions are asked in a random order, so that none is passed over for long. The first
 //! is asked for all messages that are wanted. What is missing then comes from others that have some now. If
 //! none has any and the receive may wait, each partition is probed, and answers when it has a message.
+//! A short poll waits in that way too, briefly, if messages lack only the delivery turn.
 //!
 //! All messages that were handed out and are not returned to the caller go back to their queue, uncounted:
 //! from a grant that came late, from an answer that was too slow, or because the caller has gone.

@@ -15,7 +15,7 @@ use crate::router::Request;
 const ASK_PAUSE: Duration = Duration::from_millis(10);
 /// How long a request may take. A lost one is repeated.
 const ASK_LIMIT: Duration = Duration::from_secs(2);
-/// Once in so many housekeepings, even messages that no poll waits for ask: autoscalers count only those of the holder.
+/// Once in so many housekeepings, even messages that no poll waits for ask: slots freed elsewhere count as occupied until a handover.
 const UNPOLLED_INTERVAL: u64 = 15;
 
 impl LeaderTask {

@@ -72,7 +72,7 @@ fn valid<'a>(entries: &'a [Entry<'_>]) -> Vec<&'a CheckedMessage<'a>> {
     valid.flatten().collect()
 }
 
-/// Refuses the valid entries whose messages exceed the storage quota, and on a FIFO queue the rest of their groups.
+/// Rejects the valid entries whose messages exceed the storage quota, and on a FIFO queue the rest of their groups.
 fn refuse(entries: &mut [Entry<'_>], room: Vec<Result<(), QuotaExceeded>>, is_fifo: bool) {
     let mut failed_groups = BTreeMap::new();
     let valid = entries.iter_mut().filter(|entry| entry.checked.is_ok());
