@@ -3,8 +3,8 @@
 //! The successor is the voter whose node was restarted last: when nodes are restarted one after another, that
 //! one will not be restarted again, so leadership moves only once. If it lacks more than a moment's entries,
 //! it gets some seconds to catch up while this node goes on leading. After that, a voter that has caught up
-//! is taken. Nodes with a full disk come last. This is tried again until the time is over. The groups that
-//! are left elect a leader a second or two after this node has stopped.
+//! is taken. Nodes with a full disk come last. This is tried again until the time is over, or no majority is left
+//! to elect a successor. The groups that are left elect a leader a second or two after this node has stopped.
 
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use hikyaku_raft::{Group, Machine, Peers};
 use tokio::time::{Instant, timeout_at};
 
 use crate::node::Node;
+use crate::router::leader_table::CUT_OFF_AFTER;
 
 /// How long a successor may take before another attempt.
 const SUCCESSOR_LIMIT: Duration = Duration::from_millis(500);
@@ -91,6 +92,9 @@ async fn transfer_leadership<M: Machine>(
     let now = Instant::now();
     let catch_up_until = now + CATCH_UP_LIMIT.min((deadline - now) / 2);
     loop {
+        if group.is_cut_off(CUT_OFF_AFTER) {
+            return Outcome::Left;
+        }
         let now = Instant::now();
         let preference = |node| (peers.has_space(node), peers.reached(node));
         let successor = group.best_successor(now < catch_up_until, preference);

@@ -10,7 +10,7 @@ use hikyaku_test_node::{NodeBuilder, Wires};
 use hikyaku_test_support::wait::until;
 
 use super::support::{
-    Expect, bodies, cluster, disks, find_queue, hosted, leader_of, lose, message, queue,
+    Expect, bodies, cluster, disks, find_queue, hosted, leader_of, lose, lose_all, message, queue,
     receive_all, send, spawn_long_poll, stop_all, up_to, waiting,
 };
 
@@ -155,6 +155,20 @@ async fn the_others_go_on_when_a_leader_goes() {
     .await;
     let counts = back.counts(&orders).await.expect("counted");
     assert_eq!((counts.visible, counts.in_flight), (0, 2));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn the_last_node_does_not_wait_for_a_successor() {
+    let wires = Wires::default();
+    let nodes = cluster(&wires, &disks()).await;
+    let leads = |node: &Arc<Node>| node.control().leads().is_some();
+    let (leaders, others): (Vec<_>, Vec<_>) = nodes.into_iter().partition(leads);
+    lose_all(&wires, others).await;
+    until("it has no majority", || !leaders[0].is_ready()).await;
+    let limit = Duration::from_secs(60);
+    let transfer = tokio::time::timeout(limit / 6, leaders[0].transfer_leadership(limit));
+    transfer.await.expect("it gives up without a majority");
+    stop_all(leaders).await;
 }
 
 /// A client leaves while its receive is at a leader that is about to step down. Messages that are still
