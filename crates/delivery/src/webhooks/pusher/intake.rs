@@ -101,7 +101,10 @@ impl Pusher {
             let mut permits = permits.into_iter();
             let mut batch: Vec<_> = received.into_iter().zip(permits.by_ref()).collect();
             batch.sort_by_key(|(message, _)| message.permit.bytes() <= reserved_bytes);
-            for (message, mut permit) in batch {
+            for (mut message, mut permit) in batch {
+                // The messages of a receive share their memory, and a request that hangs must hold only its own.
+                message.body = message.body.to_vec().into();
+                message.permit = message.permit.memory().count(message.permit.bytes());
                 permit.slot.resize(message.permit.bytes());
                 deliveries.spawn(Arc::clone(&self).deliver(message, permit));
             }

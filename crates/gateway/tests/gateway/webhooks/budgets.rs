@@ -108,6 +108,30 @@ async fn large_bodies_wait_for_their_tenants_memory_without_using_a_retry() {
 }
 
 #[tokio::test(crate = "seeded")]
+async fn a_hanging_request_holds_only_its_own_message_of_a_batch() {
+    const BODY_BYTES: usize = 3_000;
+    let fixture = Fixture::start().await;
+    let (mut receiver, _) = fixture.confirmed(raw_with_one_retry()).await;
+    let entries: Vec<_> = (0..10)
+        .map(|id| json!({ "Id": id.to_string(), "Message": "x".repeat(BODY_BYTES) }))
+        .collect();
+    let batch = json!({ "TopicArn": TOPIC, "PublishBatchRequestEntries": entries });
+    // A pusher takes more messages at once after it has seen their size.
+    for responses in [10, 10, 9] {
+        fixture.sns("PublishBatch", batch.clone()).await;
+        for _ in 0..responses {
+            receiver.respond(200).await;
+        }
+    }
+    let hanging = receiver.pending().await;
+    let holds_one =
+        async || Ok((BODY_BYTES..2 * BODY_BYTES).contains(&fixture.0.node.body_memory_bytes()));
+    STATUS.until("one body is held", holds_one).await.unwrap();
+    // This fails if the request has timed out.
+    hanging.respond(200);
+}
+
+#[tokio::test(crate = "seeded")]
 async fn a_suspension_holds_webhooks_without_using_a_retry() {
     let fixture = Fixture::start().await;
     let (node, tenant) = (&fixture.0.node, TenantId::parse(BOB.tenant).unwrap());
