@@ -14,7 +14,7 @@ impl Shared {
         !self.space.borrow().refuses_sends()
     }
 
-    /// Whether new messages are refused, or are about to be.
+    /// Whether new messages are rejected, or are about to be.
     pub(crate) fn is_short_of_space(&self) -> bool {
         let is_short = |free_bytes| free_bytes < self.needs().for_messages(true);
         !self.has_room() || self.disk().free_bytes().is_ok_and(is_short)

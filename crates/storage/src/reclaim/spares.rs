@@ -75,7 +75,9 @@ pub(super) fn free_urgent(shared: &Shared) -> io::Result<()> {
         }
     }
     // Where segments cannot be reused, the writer may be faster than steps with pauses.
-    while files.free_queue.bytes() > shared.config.purge_budget_bytes {
+    while files.free_queue.bytes() > shared.config.purge_budget_bytes
+        && !shared.stopping.load(Ordering::Acquire)
+    {
         files.free_queue.free(disk, files.free_step_bytes())?;
     }
     Ok(())

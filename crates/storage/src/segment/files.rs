@@ -190,7 +190,8 @@ impl Files {
             let smallest = large_enough.min_by_key(|(_, spare)| spare.bytes);
             let place = smallest.map(|(place, _)| place);
             if let Some(place) = place.filter(|_| spares.len() > purpose.leaves()) {
-                return Ok(Some(spares.swap_remove(place)));
+                // The oldest goes first, so that deleted bodies are overwritten in turn.
+                return Ok(Some(spares.remove(place)));
             }
         }
         match self.create_spare(at_least) {

@@ -97,7 +97,7 @@ async fn spares_that_the_log_will_not_need_are_freed_in_steps() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn spares_are_freed_at_once_before_sends_would_be_refused() {
+async fn spares_are_freed_at_once_before_sends_would_be_rejected() {
     let disk = SimDisk::new(1);
     let log = purged(&disk).await;
     sleep(Duration::from_millis(625)).await;
