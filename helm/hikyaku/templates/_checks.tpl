@@ -1,4 +1,4 @@
-{{/* Not empty if this tag or version names a release before 0.16.0. */}}
+{{/* Not empty if this tag names a release before 0.16.0. */}}
 {{- define "hikyaku.beforeChecks" -}}
 {{ if regexMatch "^v?0\\.([0-9]|1[0-5])([^0-9]|$)" (. | default "") }}true{{ end }}
 {{- end }}

@@ -5,8 +5,7 @@ works, this ends once all pods have been replaced.
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "hikyaku.name" .) }}
 {{- $old := true }}
 {{- with $set }}
-{{- $old = or (include "hikyaku.beforeChecks" (dig "metadata" "labels" "helm.sh/chart" "" . | regexFind "[0-9]+\\.[0-9]+\\.[0-9]+"))
-  (include "hikyaku.beforeChecks" (dig "metadata" "annotations" "hikyaku/image-tag" "" .))
+{{- $old = or (not (dig "metadata" "annotations" "hikyaku/waits-for-quorum" "" .))
   (ne (dig "status" "updatedReplicas" 0 . | int) (int .spec.replicas)) }}
 {{- end }}
 {{- $rolls := and (eq .Values.nodes.updateStrategy "RollingUpdate") (gt (int .Values.nodes.replicas) 1) }}

@@ -9,7 +9,7 @@
 {{- end }}
 {{- $pod := dict "root" . "component" "node" "settings" .Values.nodes "env" $env }}
 {{- $annotations := dict "checkov.io/skip1" "CKV_K8S_38=the preStop hook reads this StatefulSet and its pods" }}
-{{- if include "hikyaku.beforeChecks" .Values.image.tag }}{{ $_ := set $annotations "hikyaku/image-tag" .Values.image.tag }}{{ end }}
+{{- if not (include "hikyaku.beforeChecks" .Values.image.tag) }}{{ $_ := set $annotations "hikyaku/waits-for-quorum" "true" }}{{ end }}
 {{- with include "hikyaku.webIdentity" . }}{{ $_ := set $annotations "hikyaku/web-identity" . }}{{ end }}
 apiVersion: apps/v1
 kind: StatefulSet

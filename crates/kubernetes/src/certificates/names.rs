@@ -23,7 +23,7 @@ fn lacks(bundle: &Bundle, name: &str) -> bool {
     }
 }
 
-/// Tells the certificates that any release has generated from one that an operator has stored in their Secret.
+/// Distinguishes the certificates that any release has generated from one that an operator has stored in their Secret.
 pub fn is_generated(bundle: &Bundle) -> bool {
     let is_ours = |ca: &CertificateDer<'_>| String::from_utf8_lossy(ca).contains("hikyaku");
     bundle.authorities.iter().all(is_ours) && !lacks(bundle, "localhost")

@@ -89,22 +89,26 @@ impl<C: AdminClient> Admin<C> {
         })
     }
 
-    /// The view of the first node that responds, beginning with `preferred`. Without a metadata leader it may be outdated,
-    /// but still tells which nodes are up.
+    /// The view of `preferred`, or else the first current one. If there is none, an outdated one still shows which nodes are up.
     pub(super) async fn connect_to_any(&self, preferred: Option<&str>) -> Option<Session<C>> {
         let addresses = self.client.addresses().iter().map(String::as_str);
+        let mut outdated = None;
         for address in preferred.into_iter().chain(addresses) {
             if let Ok(Ok((survey, connection))) =
                 timeout(REQUEST_TIMEOUT, self.client.survey(address)).await
             {
-                let membership = Membership::new(survey, &self.stateful_set);
-                return Some(Session {
+                let is_final = survey.current || preferred == Some(address);
+                let session = Session {
                     connection,
-                    membership,
-                });
+                    membership: Membership::new(survey, &self.stateful_set),
+                };
+                if is_final {
+                    return Some(session);
+                }
+                outdated.get_or_insert(session);
             }
         }
-        None
+        outdated
     }
 
     /// Whether pod 0, which no scale-in removes, accepts connections.

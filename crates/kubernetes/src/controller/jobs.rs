@@ -32,15 +32,24 @@ pub async fn check_upgrade(
         let verdict = match admin.connect_to_any(None).await {
             Some(session) => quorum::of_old_nodes(&session.membership),
             // The upgrade itself may create or replace the Secrets with the credentials.
-            None => quorum::by_connections(&admin.probe().await),
+            None => {
+                let verdict = quorum::by_connections(&admin.probe().await);
+                if verdict == Verdict::Spare {
+                    show_progress(
+                        "no node sent its status, but the first three admin ports accept connections",
+                    );
+                }
+                verdict
+            }
         };
         match verdict {
-            Verdict::Spare => break,
+            Verdict::Spare => return Ok(()),
             Verdict::Needed(reason) => {
                 anyhow::ensure!(
                     started.elapsed() < UPGRADE_LIMIT,
                     "nothing was changed, because {reason}. Repeat the upgrade once the nodes are healthy. If only the \
-                     upgrade can repair a node, set nodes.updateStrategy=OnDelete for it, and delete that node's pod"
+                     upgrade can repair a node, set nodes.updateStrategy=OnDelete for it, and delete that node's pod. \
+                     A rollback skips this check with --no-hooks"
                 );
                 show_progress(&reason);
                 needed_at = Instant::now();
@@ -49,6 +58,7 @@ pub async fn check_upgrade(
         }
         sleep(RETRY_INTERVAL).await;
     }
+    show_progress("no quorum was found, so the upgrade is not held");
     Ok(())
 }
 

@@ -3,9 +3,9 @@
 //! The hook belongs to the running pod, so it acts however the StatefulSet was changed, even by a rollback to a chart without it.
 //! It also covers deletions that bypass the disruption budget, and needs neither the controller nor the next image.
 
-use super::admin::{Admin, AdminClient};
+use super::admin::{Admin, AdminClient, Session};
 use super::membership::ordinal;
-use super::quorum::{self, Patience, Verdict};
+use super::quorum::{self, Patience, STAGGER, Verdict};
 use super::warnings::{ROLLOUT_BLOCKED, SCALE_IN_BLOCKED, Warnings};
 use crate::Release;
 use anyhow::{Context, anyhow};
@@ -19,9 +19,6 @@ const API_LIMIT: Duration = Duration::from_secs(30);
 
 /// After this long without the Kubernetes API and without the other nodes, the release counts as uninstalled.
 const UNINSTALLED_AFTER: Duration = Duration::from_secs(120);
-
-/// The delay between nodes that terminate together: longer than a graceful shutdown.
-const STAGGER: Duration = Duration::from_secs(40);
 
 /// How long a node waits for another to return or be replaced: several times `cluster.replace_after_ms`.
 const TURN_LIMIT: Duration = Duration::from_hours(1);
@@ -77,9 +74,9 @@ async fn wait_for_quorum(
 ) -> Option<u64> {
     let mut warnings = Warnings::new(release, ROLLOUT_BLOCKED);
     let mut patience = Patience::default();
-    let (mut replicas, mut pods) = (CORE_PODS, Vec::new());
+    let (mut replicas, mut pods) = (CORE_PODS, None);
     let mut release_seen = Instant::now();
-    // Without the API, a rollout cannot be told from a shutdown of the whole cluster.
+    // Without the API, a rollout cannot be distinguished from a shutdown of the whole cluster.
     let mut deadline = Some(Instant::now() + TURN_LIMIT);
     sleep(DELETION_TIE).await;
     while !warnings.namespace_is_terminating && deadline.is_none_or(|at| Instant::now() < at) {
@@ -99,17 +96,23 @@ async fn wait_for_quorum(
             Ok(current) if replicas == 0 && current.iter().all(|pod| pod.deleted_at.is_some()) => {
                 break;
             }
-            Ok(current) => pods = current,
+            Ok(current) => pods = Some(current),
             Err(_) if replicas == 0 => break,
-            // The Role of a chart before 0.16.0 lacks the permission.
-            Err(error) if error.is_denied() => pods.clear(),
-            Err(_) => {}
+            Err(error) => pods = quorum::pods_after(&error, pods),
         }
-        let verdict = match admin.connect_to_any(Some(OWN_NODE)).await {
-            Some(session) => quorum::by_replicas(&session.membership, &pods, ordinal),
-            None => quorum::by_readiness(release.name(), replicas, &pods, ordinal),
+        let known = pods.as_deref().unwrap_or_default();
+        let (verdict, up) = match admin.connect_to_any(Some(OWN_NODE)).await {
+            Some(Session { membership, .. }) => (
+                quorum::by_replicas(&membership, known, ordinal),
+                membership.pods_up(),
+            ),
+            None => (
+                quorum::by_readiness(release.name(), replicas, known, ordinal),
+                (0..replicas).collect(),
+            ),
         };
-        if patience.allows(&verdict, Instant::now()) {
+        let spare_for = patience.spare_for(&up, pods.as_deref(), ordinal);
+        if patience.allows(&verdict, spare_for, Instant::now()) {
             break;
         }
         if let Verdict::Needed(reason) = verdict {
@@ -212,9 +215,7 @@ async fn wait_for_turn(
             }
             if !session.membership.all_replicas_are_up() {
                 healthy_since = Instant::now();
-            } else if healthy_since.elapsed()
-                >= up.range(ordinal + 1..).map(|_| STAGGER).sum::<Duration>()
-            {
+            } else if healthy_since.elapsed() >= quorum::stagger(&up, ordinal) {
                 break;
             }
         }

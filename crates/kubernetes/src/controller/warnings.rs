@@ -82,7 +82,7 @@ impl<C: AdminClient> BlockedCondition<C> {
         }
     }
 
-    /// Tells a node if other tasks fail than before, or if the condition needs renewal. Each report is audited.
+    /// Notifies a node if other tasks fail than before, or if the condition needs renewal. Each report is audited.
     pub async fn update(&mut self, release: &Release, admin: &Admin<C>) {
         let failures = release.failures().clone();
         if failures.is_empty() {
@@ -106,7 +106,7 @@ impl<C: AdminClient> BlockedCondition<C> {
         }
     }
 
-    /// If the node cannot be told, the condition expires there.
+    /// If the node is unreachable, the condition expires there.
     pub async fn clear(&mut self) {
         self.send(String::new()).await;
         self.connection = None;

@@ -14,7 +14,7 @@ use std::time::Duration;
 use tokio::time::Instant;
 
 #[cfg(test)]
-mod tests;
+pub(super) mod tests;
 
 const ANNOTATION: &str = "hikyaku/web-identity";
 

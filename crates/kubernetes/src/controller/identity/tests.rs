@@ -5,7 +5,7 @@ use anyhow::ensure;
 use serde_json::json;
 
 #[derive(Default)]
-struct MemoryStore {
+pub(in crate::controller) struct MemoryStore {
     records: BTreeMap<RecordKey, Value>,
     writes: usize,
 }

@@ -3,6 +3,7 @@
 //! Pods that terminate together take turns in the order of their deletion: each counts the earlier ones as gone.
 
 use super::membership::Membership;
+use crate::api::ApiError;
 use crate::release::NodePod;
 use hikyaku_proto::admin::{self as wire, Role};
 use std::cmp::Reverse;
@@ -22,6 +23,9 @@ const WAITS_SINCE: [u32; 2] = [0, 16];
 /// How long a node must be useless before it stops: longer than a failover or a pause of another node.
 const USELESS_FOR: Duration = Duration::from_secs(30);
 
+/// The delay between nodes that terminate together: longer than a graceful shutdown.
+pub const STAGGER: Duration = Duration::from_secs(40);
+
 /// What stopping a node means for its groups, from the best case to the worst.
 #[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Verdict {
@@ -39,20 +43,65 @@ impl Verdict {
     }
 }
 
-/// Keeps a single unlucky survey from stopping a node.
+/// Decides how long a verdict must last before a node stops.
 #[derive(Default)]
 pub struct Patience {
+    spare_since: Option<Instant>,
     useless_since: Option<Instant>,
+    was_needed: bool,
 }
 
 impl Patience {
-    /// Records a verdict, and returns whether the node may stop.
-    pub fn allows(&mut self, verdict: &Verdict, now: Instant) -> bool {
-        if *verdict == Verdict::Useless {
-            return now >= *self.useless_since.get_or_insert(now) + USELESS_FOR;
+    /// Records a verdict, and returns whether the node may stop. `spare_for` is from [`Self::spare_for`].
+    pub fn allows(&mut self, verdict: &Verdict, spare_for: Duration, now: Instant) -> bool {
+        let since =
+            |earlier: Option<Instant>, kind| (*verdict == kind).then(|| earlier.unwrap_or(now));
+        self.spare_since = since(self.spare_since, Verdict::Spare);
+        self.useless_since = since(self.useless_since, Verdict::Useless);
+        self.was_needed |= verdict.is_needed();
+        self.spare_since
+            .is_some_and(|since| now >= since + spare_for)
+            || self
+                .useless_since
+                .is_some_and(|since| now >= since + USELESS_FOR)
+    }
+
+    /// How long a node must be spare to be sure that no other is stopping. `pods` is `None` while they are unknown.
+    pub fn spare_for(
+        &self,
+        up: &BTreeSet<u64>,
+        pods: Option<&[NodePod]>,
+        ordinal: u64,
+    ) -> Duration {
+        let Some(pods) = pods else {
+            // The pods that know the order go first, and then the others by descending ordinal.
+            return STAGGER + stagger(up, ordinal);
+        };
+        // A later pod stops out of turn if this one was waiting for it.
+        let has_later = pods
+            .iter()
+            .any(|pod| stops_before(pods, ordinal, pod.ordinal));
+        if self.was_needed && has_later {
+            STAGGER
+        } else {
+            Duration::ZERO
         }
-        self.useless_since = None;
-        *verdict == Verdict::Spare
+    }
+}
+
+/// How long the nodes with higher ordinals take to stop one at a time.
+pub fn stagger(up: &BTreeSet<u64>, ordinal: u64) -> Duration {
+    up.range(ordinal + 1..).map(|_| STAGGER).sum()
+}
+
+/// What is known of the pods after an attempt to read them has failed.
+pub fn pods_after(error: &ApiError, known: Option<Vec<NodePod>>) -> Option<Vec<NodePod>> {
+    match error {
+        // The Role of a chart before 0.16.0 lacks the permission, and a rollback to it must not be slow.
+        ApiError::Rejected { status: 403, .. } => Some(Vec::new()),
+        // An expired token is not renewed, so the known pods would seem to be terminating for ever.
+        ApiError::Rejected { status: 401, .. } => None,
+        _ => known,
     }
 }
 
@@ -158,7 +207,13 @@ pub fn of_old_nodes(cluster: &Membership) -> Verdict {
             }
         })
     });
-    verdicts.max().unwrap_or(Verdict::Spare)
+    // An isolated node sees only itself.
+    let best = if cluster.survey.current {
+        Verdict::Spare
+    } else {
+        Verdict::Useless
+    };
+    verdicts.fold(best, Ord::max)
 }
 
 fn waits(node: &wire::Node) -> bool {

@@ -1,6 +1,9 @@
 //! Verdicts on small clusters.
 
 use super::*;
+use crate::controller::admin::{Admin, AdminClient};
+use crate::controller::identity::tests::MemoryStore;
+use crate::controller::jobs::{RETRY_LIMIT, check_upgrade};
 
 /// Healthy nodes of 0.14.1, and groups with replicas on the given ones.
 fn cluster(nodes: u64, groups: &[&[u64]]) -> Membership {
@@ -27,6 +30,7 @@ fn cluster(nodes: u64, groups: &[&[u64]]) -> Membership {
         nodes: (0..nodes).map(node).collect(),
         groups: groups.iter().zip(0..).map(group).collect(),
         replication: 3,
+        current: true,
         ..wire::Survey::default()
     };
     Membership::new(survey, "q")
@@ -125,10 +129,10 @@ fn nothing_waits_for_ever_where_a_restart_costs_nothing_more() {
 #[test]
 fn a_useless_node_stops_only_if_that_lasts() {
     let (mut patience, start) = (Patience::default(), Instant::now());
-    assert!(!patience.allows(&Verdict::Useless, start));
-    assert!(!patience.allows(&Verdict::Needed(String::new()), start));
-    assert!(!patience.allows(&Verdict::Useless, start + USELESS_FOR));
-    assert!(patience.allows(&Verdict::Useless, start + 2 * USELESS_FOR));
+    assert!(!patience.allows(&Verdict::Useless, Duration::ZERO, start));
+    assert!(!patience.allows(&Verdict::Needed(String::new()), Duration::ZERO, start));
+    assert!(!patience.allows(&Verdict::Useless, Duration::ZERO, start + USELESS_FOR));
+    assert!(patience.allows(&Verdict::Useless, Duration::ZERO, start + 2 * USELESS_FOR));
 }
 
 #[test]
@@ -166,4 +170,102 @@ fn without_credentials_an_upgrade_is_held_while_exactly_one_port_is_closed() {
     assert_needed(verdict([false, true, true]), "a accepts no connections");
     assert_eq!(verdict([true, false, false]), Verdict::Useless);
     assert_eq!(by_connections(&[("a", false)]), Verdict::Useless);
+}
+
+fn rejected(status: u16) -> ApiError {
+    ApiError::Rejected {
+        status,
+        message: String::new(),
+    }
+}
+
+#[test]
+fn pods_that_cannot_read_the_order_stop_one_at_a_time() {
+    let together = || Some(pods([Some(1); 3]));
+    let up = three().pods_up();
+    let delays = |pods: Option<Vec<NodePod>>| {
+        [2, 1, 0].map(|ordinal| Patience::default().spare_for(&up, pods.as_deref(), ordinal))
+    };
+    let staggered = [STAGGER, 2 * STAGGER, 3 * STAGGER];
+    assert_eq!(delays(pods_after(&rejected(429), None)), staggered);
+    assert_eq!(delays(pods_after(&rejected(401), together())), staggered);
+    assert_eq!(
+        delays(pods_after(&rejected(403), None)),
+        [Duration::ZERO; 3]
+    );
+    let during_outage = pods_after(&rejected(503), together()).unwrap();
+    assert_needed(by_replicas(&three(), &during_outage, 1), "q-2 stops first");
+}
+
+#[test]
+fn the_delay_of_a_spare_node_restarts_when_another_stops() {
+    let (mut patience, start) = (Patience::default(), Instant::now());
+    assert!(!patience.allows(&Verdict::Spare, STAGGER, start));
+    assert!(!patience.allows(&Verdict::Needed(String::new()), STAGGER, start));
+    assert!(!patience.allows(&Verdict::Spare, STAGGER, start + STAGGER));
+    assert!(patience.allows(&Verdict::Spare, STAGGER, start + 2 * STAGGER));
+}
+
+#[test]
+fn a_node_that_has_waited_allows_for_a_later_pod_that_stops_out_of_turn() {
+    let (mut patience, up) = (Patience::default(), three().pods_up());
+    let pods = pods([Some(2), None, Some(1)]);
+    assert_eq!(patience.spare_for(&up, Some(&pods), 2), Duration::ZERO);
+    patience.allows(
+        &Verdict::Needed(String::new()),
+        Duration::ZERO,
+        Instant::now(),
+    );
+    assert_eq!(patience.spare_for(&up, Some(&pods), 2), STAGGER);
+    assert_eq!(patience.spare_for(&up, Some(&pods), 0), Duration::ZERO);
+}
+
+/// Admin ports whose addresses are indexes of `surveys`.
+struct Ports {
+    addresses: Vec<String>,
+    surveys: Vec<wire::Survey>,
+}
+
+fn admin(surveys: Vec<wire::Survey>) -> Admin<Ports> {
+    let addresses = (0..surveys.len()).map(|index| index.to_string()).collect();
+    Admin::new(Ports { addresses, surveys }, "q")
+}
+
+impl AdminClient for Ports {
+    type Connection = MemoryStore;
+
+    fn addresses(&self) -> &[String] {
+        &self.addresses
+    }
+
+    async fn survey(&self, address: &str) -> anyhow::Result<(wire::Survey, MemoryStore)> {
+        let survey = self.surveys[address.parse::<usize>()?].clone();
+        Ok((survey, MemoryStore::default()))
+    }
+
+    async fn set_node_state(_: &mut MemoryStore, _: u64, _: wire::NodeState) -> anyhow::Result<()> {
+        anyhow::bail!("a check changes nothing")
+    }
+
+    async fn set_blocked(_: &mut MemoryStore, _: String) -> anyhow::Result<()> {
+        anyhow::bail!("a check changes nothing")
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_isolated_first_node_does_not_let_an_upgrade_pass() {
+    let (mut isolated, mut majority) = (three().survey, three().survey);
+    isolated.current = false;
+    isolated.nodes[1].answers = false;
+    isolated.nodes[2].answers = false;
+    majority.nodes[0].answers = false;
+    let result = check_upgrade(&admin(vec![isolated.clone(), majority]), |_| {}).await;
+    let error = result.unwrap_err().to_string();
+    assert!(error.contains("q-0 is unreachable"), "{error}");
+
+    let (start, mut progress) = (Instant::now(), String::new());
+    let result = check_upgrade(&admin(vec![isolated]), |line| progress.push_str(line)).await;
+    result.unwrap();
+    assert!(start.elapsed() >= RETRY_LIMIT);
+    assert!(progress.contains("no quorum"), "{progress}");
 }
