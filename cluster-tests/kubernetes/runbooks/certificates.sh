@@ -45,7 +45,7 @@ trial_certificate_source() {
     pods_use generated || fail "an unusable certificate was passed on"
     issue_certificate . '1 year'
     store_certificate peers .
-    quietly helm upgrade "$release" helm/hikyaku --reset-then-reuse-values --wait
+    quietly helm upgrade "$release" helm/hikyaku --reset-then-reuse-values --set tls.peersSecret=peers --wait
     healthy
     rotates_to peers
     quietly helm rollback "$release" 1 --wait
