@@ -154,7 +154,7 @@ impl<S: Serialize> Default for BatchResponse<'_, S> {
 }
 
 impl<'a, S: Serialize> BatchResponse<'a, S> {
-    /// An empty answer with room for so many successes.
+    /// An empty response with room for so many successes.
     #[must_use]
     pub fn with_capacity(entries: usize) -> Self {
         Self {

@@ -41,7 +41,7 @@ pub enum ConditionKind {
     IssuerKeysUnknown,
     /// A background task has recently failed, and was restarted.
     TaskRestarted,
-    /// The controller of a Helm release has told this node that it cannot complete a task.
+    /// The controller of a Helm release has reported to this node that it cannot complete a task.
     ControllerBlocked,
 }
 

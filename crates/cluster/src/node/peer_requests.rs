@@ -177,7 +177,7 @@ fn refused(reason: wire::Reason, needed_bytes: u64) -> SubmitResult {
     })
 }
 
-/// A reply that keeps the memory of its bodies counted until the answer is written.
+/// A reply that keeps the memory of its bodies counted until the response is written.
 struct CountedReply {
     reply: Vec<u8>,
     _permits: Vec<BodyPermit>,
