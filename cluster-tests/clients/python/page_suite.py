@@ -42,7 +42,7 @@ class Page(unittest.TestCase):
 
         dead_letters = json.loads(self.shell(block("sh", after="```text").strip() + " -o json"))
         self.assertEqual([message["Body"] for message in dead_letters], ["malformed"])
-        self.assertEqual(json.loads(self.shell("hikyaku peek jobs -o json")), [])
+        self.assertEqual(json.loads(self.shell("hikyaku peek thumbnails -o json")), [])
 
 
 if __name__ == "__main__":

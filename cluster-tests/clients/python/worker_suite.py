@@ -41,7 +41,7 @@ class Lambda(WorkerTest):
         )
         worker = self.spawn("bash", "-ec", script, PATH=f"{self.folder}:{os.environ['PATH']}")
         self.until(lambda: re.search(r"shipping order.*7", self.log()))
-        self.until_empty(sqs.get_queue_url(QueueName="orders")["QueueUrl"])
+        self.until_empty(sqs.get_queue_url(QueueName="shipments")["QueueUrl"])
         worker.send_signal(signal.SIGINT)
         self.assert_exit(worker, 0)
 
