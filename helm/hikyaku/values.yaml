@@ -77,7 +77,7 @@ nodes:
   updateStrategy: RollingUpdate
   updatePartition: 0
   minReadySeconds: 10
-  # Before an upgrade, run a hook that waits until nodes before 0.16.0 can stop without costing a quorum. Turn it off for a new installation with Argo CD.
+  # Before an upgrade, run a hook that waits until nodes of older releases can stop without costing a quorum. Turn it off for a new installation with Argo CD.
   checkUpgrade: true
   # Startup probe timeout: how long a node may take to load its volume before it is restarted.
   startupSeconds: 1800

@@ -36,6 +36,9 @@ END
     quietly in_node 0 queue create only-orders
     uid=$(node_pods metadata.uid)
 
+    write_parent_values 'instanceOverride: orders' 'instanceOverride: billing'
+    prints "would be replaced by an empty cluster" helm upgrade "$release" shop --values parent.yaml ||
+        fail "an installed cluster was renamed"
     write_parent_values 'enabled: true' 'instanceOverride: billing'
     quietly helm upgrade "$release" shop --values parent.yaml
     release=billing rolled_out
@@ -46,6 +49,7 @@ END
             -o 'jsonpath={.items[*].endpoints[*].targetRef.name}') =~ ^$name-router-[a-z0-9-]+$ ]] ||
             fail "the Service $name does not select exactly its own router"
     done
+    quietly helm upgrade "$release" shop --values parent.yaml
     quietly helm test "$release"
 
     runbook kubernetes-runbooks.md#uninstall 'helm uninstall'

@@ -14,3 +14,14 @@
 {{- $_ := set $.Release $key $owner }}
 {{- end }}
 {{- end }}
+{{- if and .Release.IsUpgrade (or .Values.instanceOverride (contains "/charts/" .Template.BasePath)) }}
+{{- range (lookup "apps/v1" "StatefulSet" .Release.Namespace "").items }}
+{{- $labels := .metadata.labels | default dict }}
+{{- $instance := get $labels "app.kubernetes.io/instance" }}
+{{- $isOwn := and (eq (dig "annotations" "meta.helm.sh/release-name" "" .metadata) $.Release.Name)
+  (regexMatch (printf "^%s-v?[0-9]+\\." (regexQuoteMeta $.Chart.Name)) (get $labels "helm.sh/chart")) }}
+{{- if and $isOwn (ne $instance (include "hikyaku.instance" $)) }}
+{{- fail (printf "the StatefulSet %s would be replaced by an empty cluster: set instanceOverride to %q again, or give an additional cluster another alias" .metadata.name $instance) }}
+{{- end }}
+{{- end }}
+{{- end }}
