@@ -15,7 +15,8 @@
 //!
 //! The time of day is log time plus an offset, which follows the median of the voters' wall clocks. Followers
 //! hear it from the leader. It is written into messages and dates for people to read. Only delays over 900 s,
-//! ticks and the age of histories depend on it. `day_offset` decides when it moves.
+//! ticks and the age of histories depend on it. `day_offset` decides when it moves. After a step back, an
+//! outage that is at least as long counts as its correction, so long delays may end that much later.
 
 mod day_offset;
 
@@ -143,6 +144,19 @@ impl LogClock {
     /// Sets what the volume had noted, before anything is heard.
     pub fn remember(&self, noted: DatedTime) {
         self.lock().noted = noted;
+    }
+
+    /// How long the whole cluster was stopped according to the wall clocks, if that is longer than log time counts. Wall
+    /// clocks that are ahead look the same. `None` once a log time is known, so ask before [`LogClock::lead`].
+    pub fn long_outage(&self) -> Option<Duration> {
+        let state = self.lock();
+        if state.agreed(self.clock.elapsed()).is_some() {
+            return None;
+        }
+        let noted_days_ms = state.others.values().map(|other| other.noted.day_ms);
+        let stopped_at_ms = noted_days_ms.fold(state.noted.day_ms, u64::max);
+        let outage_ms = self.median_wall_ms(&state).saturating_sub(stopped_at_ms);
+        (stopped_at_ms > 0 && outage_ms > STOP_MS_MAX).then_some(Duration::from_millis(outage_ms))
     }
 
     /// Begins to lead. `applied_ms` is the log time of the last applied entry.

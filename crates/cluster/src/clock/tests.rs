@@ -269,6 +269,23 @@ fn a_long_stop_counts_a_quarter_of_an_hour() {
 }
 
 #[test]
+fn a_long_outage_is_reported_until_a_log_time_is_known() {
+    let hour = Duration::from_millis(HOUR_MS);
+    for (outage_ms, expected) in [(STOP_MS_MAX, None), (HOUR_MS, Some(hour))] {
+        let (_, clock) = clock_at(YEAR_MS + outage_ms);
+        assert_eq!(clock.long_outage(), None, "a new cluster has no note");
+        clock.remember(DatedTime {
+            time_ms: 10_000,
+            day_ms: HOUR_MS,
+        });
+        clock.heard_follower(2, restarted(YEAR_MS + outage_ms, 70_000, YEAR_MS));
+        assert_eq!(clock.long_outage(), expected, "the latest note counts");
+        clock.lead(60_000);
+        assert_eq!(clock.long_outage(), None);
+    }
+}
+
+#[test]
 fn a_wall_clock_that_was_set_during_the_stop_moves_nothing() {
     let (_, clock) = clock_at(YEAR_MS + HOUR_MS);
     clock.remember(DatedTime {

@@ -157,6 +157,12 @@ impl ControlPlane {
         if serving {
             // A recovery can make a diverged replica the leader before the volume monitor notices.
             self.route.set_diverged(false);
+            if let Some(outage) = self.route.clock().long_outage() {
+                tracing::warn!(
+                    outage_seconds = outage.as_secs(),
+                    "the clocks show a long outage: long delays and histories age by that time, even if the clocks are wrong"
+                );
+            }
         }
         match self.with_metadata(|metadata| metadata.now()) {
             Some(applied_ms) if serving => self.route.clock().lead(applied_ms),
