@@ -76,6 +76,9 @@ async fn one_volume_of_three_carries_the_cluster_on() -> anyhow::Result<()> {
     assert!(refused.said.contains("or declare it lost"), "{refused:?}");
 
     let recovered = operate(&admin, &[&recover[..], &["--yes"]].concat()).await?;
+    for warning in ["will be lost", "never start a lost node"] {
+        assert!(recovered.said.contains(warning), "{recovered:?}");
+    }
     let recovered = recovered.well()?;
     assert_eq!(
         recovered[0]["partition"],

@@ -4,7 +4,7 @@ use crate::commands::Unhealthy;
 use crate::connection::ConnectionArgs;
 use crate::connection::admin::Connection;
 use crate::output::table::Table;
-use crate::output::{confirm, is_interactive, names};
+use crate::output::{confirm, is_interactive, names, note};
 use anyhow::Error;
 use clap::Args;
 use hikyaku_proto::admin as wire;
@@ -26,6 +26,9 @@ impl Finalize {
         let mut connection = Connection::open(args).await?;
         let mut response = connection.finalize(true).await?;
         let target = response.target_level;
+        if let Some(warning) = router_warning(&response) {
+            note(warning);
+        }
         if !self.dry_run && response.level < target && response.blockers.is_empty() {
             let action = format!("raise the format level to {target} and rule out a rollback");
             confirm(&action, self.yes || !is_interactive())?;
@@ -40,6 +43,14 @@ impl Finalize {
         let message = format!("cannot finalize:\n  {}", blockers.join("\n  "));
         Err(Error::new(Unhealthy(message)))
     }
+}
+
+/// Routers are not members, so the cluster cannot tell which releases they run.
+fn router_warning(plan: &wire::FinalizeResponse) -> Option<&'static str> {
+    (plan.level < plan.target_level).then_some(
+        "warning: routers are not checked, so upgrade all of them first. An older router can fail deliveries and \
+         requests that use the new formats, and keeps its release's access rules; see docs/upgrading.md#older-routers",
+    )
 }
 
 /// The level as `cluster status` shows it.
@@ -89,4 +100,21 @@ fn json_of(response: &wire::FinalizeResponse) -> Value {
         "finalized": response.level >= response.target_level,
         "blockers": blockers.collect::<Vec<_>>(),
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_pending_finalization_warns_of_older_routers() {
+        let plan = |level| wire::FinalizeResponse {
+            previous_level: level,
+            level,
+            target_level: 17,
+            blockers: Vec::new(),
+        };
+        assert!(router_warning(&plan(16)).is_some());
+        assert_eq!(router_warning(&plan(17)), None);
+    }
 }

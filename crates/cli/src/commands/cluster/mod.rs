@@ -38,8 +38,8 @@ pub enum Command {
     ///
     /// Until an upgrade is finalized, any node can be rolled back to the previous release. All storage nodes must be
     /// upgraded and reachable; otherwise the command lists those that are not, changes nothing and exits with 3.
-    /// Routers may still run an older release. The command prompts for confirmation only on a terminal, and is safe to
-    /// repeat.
+    /// Routers are not checked, so upgrade them first. The command prompts for confirmation only on a terminal, and is
+    /// safe to repeat.
     Finalize(Finalize),
     /// Accept the time that most nodes' clocks show, without the usual wait of 10 minutes.
     ///

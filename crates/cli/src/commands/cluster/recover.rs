@@ -41,11 +41,12 @@ impl Recover {
             plan_only: true,
         };
         let planned = connection.recover(request.clone()).await?;
+        note(&effect(&planned));
+        if !self.lost.is_empty() {
+            note("never start a lost node with its old volume: it could serve stale data");
+        }
         if self.dry_run {
             return print(args, &planned);
-        }
-        if !self.yes {
-            note(&effect(&planned));
         }
         // Also with `--yes`: after an interruption, the cluster can no longer tell what was undone.
         note_rollback(&planned);

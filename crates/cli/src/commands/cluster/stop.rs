@@ -44,6 +44,10 @@ impl Stop {
 
 impl Drain {
     pub fn run(self) -> anyhow::Result<()> {
+        note(
+            "`hikyaku drain` stops the node and leaves its replicas on it; `hikyaku node drain` moves them away and \
+             keeps it running",
+        );
         self.stop.run(&self.args)
     }
 }
