@@ -187,9 +187,34 @@ def check_endpoints() -> None:
         assert services and services <= set(pattern.findall((ROOT / "docs" / page).read_text())), page
 
 
+def check_warnings(directory: Path) -> None:
+    """The notes warn of values that can lose data or reveal a password, and only of those."""
+    chart = shutil.copytree(CHART, directory / "notes")
+    # `helm template` omits the notes, so they are rendered as an object.
+    (chart / "templates/NOTES.txt").rename(chart / "notes.txt")
+    (chart / "templates/notes.yaml").write_text('kind: Notes\ntext: {{ tpl (.Files.Get "notes.txt") . | toJson }}\n')
+
+    def notes(values: Object) -> str:
+        return str(render("queues", chart, "--show-only=templates/notes.yaml", values=values)[0]["text"])
+
+    def webhook(url: str) -> Object:
+        return {"topics": {"events": {"subscriptions": {url: {}}}}}
+
+    backup = {"enabled": True, "volumeClaim": "backups", "sealingKeyChecksum": "0" * 64}
+    safe = notes({"auth": {"sealingKeySecret": "own"}} | webhook("https://example.com/a@b"))
+    for warning, values in (
+        ("cannot be decrypted", {}),
+        ("deletes the backups", {"backup": backup}),
+        ("contains credentials", webhook("https://user:password@example.com/")),
+    ):
+        assert warning in notes(values) and warning not in safe, warning
+
+
 if __name__ == "__main__":
     with tempfile.TemporaryDirectory() as directory:
         check_subchart(Path(directory))
+    with tempfile.TemporaryDirectory() as directory:
+        check_warnings(Path(directory))
     check_names()
     check_common_metadata()
     check_openshift()
