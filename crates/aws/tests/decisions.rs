@@ -145,6 +145,26 @@ fn an_allow_admits_only_whom_it_names() {
 }
 
 #[test]
+fn a_plain_resource_name_restricts_but_grants_nothing() {
+    let open = statement("Allow", "Principal", &json!("*"));
+    let named = |effect: &str, element: &str, name: &str| {
+        let mut named = statement(effect, "Principal", &json!("*"));
+        named[element] = json!(name);
+        named
+    };
+    for (statements, expected) in [
+        (vec![open.clone(), named("Deny", "Resource", "orders")], ""),
+        (vec![open.clone(), named("Deny", "Resource", "ord*")], ""),
+        (vec![open, named("Deny", "Resource", "letters")], EVERYONE),
+        (vec![named("Allow", "NotResource", "orders")], ""),
+        (vec![named("Allow", "Resource", "orders")], ""),
+    ] {
+        let admitted = admitted(OTHER, &statements, "sqs:*");
+        assert_eq!(admitted, expected, "{statements:?}");
+    }
+}
+
+#[test]
 fn a_deny_stops_every_form_of_a_role() {
     let open = statement("Allow", "Principal", &json!("*"));
     let others = "root ann bob build/one anonymous";

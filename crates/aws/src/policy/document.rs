@@ -225,7 +225,16 @@ impl Statement {
         let Some(resources) = &self.resources else {
             return Some(true);
         };
+        // AWS accepts a plain name instead of an ARN. It grants nothing, but a restriction must not be lost.
+        let is_restriction = (self.effect == Effect::Deny) != resources.inverted;
         let matches = |text: &str| {
+            if is_restriction
+                && !text.contains(':')
+                && let Some((_, name)) = request.resource.rsplit_once(':')
+                && pattern::matches(text, name)
+            {
+                return true;
+            }
             let widened = request
                 .context
                 .any_region

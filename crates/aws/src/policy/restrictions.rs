@@ -7,6 +7,7 @@ use serde_json::Value;
 
 use super::fault::PolicyFault;
 use super::pattern;
+use super::principal::without_path;
 use super::text::WITH_VARIABLES;
 use super::wire::{WireDocument, texts};
 
@@ -70,6 +71,9 @@ pub(super) fn check(document: &WireDocument, known: &[KnownAction]) -> Result<()
             if operator.contains("Arn") && is_deny != operator.contains("ArnNot") {
                 check_arn_operands(keys, has_variables)?;
             }
+            if is_deny != operator.contains("Not") {
+                check_principal_paths(keys)?;
+            }
         }
     }
     Ok(())
@@ -123,7 +127,7 @@ fn check_actions(names: &[String], known: &[KnownAction]) -> Result<(), PolicyFa
     Ok(())
 }
 
-/// Resource policies may have a plain name, which is no attempt at an ARN; those of keys reject it in any statement.
+/// In a resource policy, a plain name restricts the resource of that name; those of keys reject it in any statement.
 fn check_resources(
     resources: &[String],
     has_variables: bool,
@@ -161,6 +165,28 @@ fn check_arn_operands(keys: &Value, has_variables: bool) -> Result<(), PolicyFau
             let is_variable = has_variables && value.contains("${");
             if !is_arn && !is_variable {
                 let reason = format!("{value} is not an ARN of {ARN_FIELDS} fields");
+                return Err(PolicyFault::value("Condition", reason));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Users and roles have no path, and a condition ignores one only before a literal name.
+fn check_principal_paths(keys: &Value) -> Result<(), PolicyFault> {
+    let conditions = members(keys).filter(|(key, _)| key.eq_ignore_ascii_case("aws:PrincipalArn"));
+    for (_, values) in conditions {
+        for value in texts("Condition", values)? {
+            let compared = match value.contains("${") {
+                true => variables_as_wildcards(&value),
+                false => without_path(&value).into_owned(),
+            };
+            if let Some((start, rest)) = compared.split_once('/')
+                && (start.ends_with(":role") || start.ends_with(":user"))
+                && rest.contains('/')
+            {
+                let reason =
+                    format!("{value} matches nobody, because users and roles have no path");
                 return Err(PolicyFault::value("Condition", reason));
             }
         }

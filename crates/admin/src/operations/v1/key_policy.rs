@@ -223,6 +223,12 @@ mod tests {
             ("Allow", "ArnNotLike", "arn:aws:iam:*:user/a", false),
             ("Allow", "ArnLike", "arn:aws:iam:*:user/a", true),
             ("Deny", "ArnLike", "arn:aws:iam::*:user/a", true),
+            ("Deny", "ArnLike", "arn:aws:iam::*:role/team/*", false),
+            ("Deny", "StringLike", "*:user/team/a?", false),
+            ("Allow", "ArnNotLike", "arn:aws:iam::*:role/team/*", false),
+            ("Allow", "ArnLike", "arn:aws:iam::*:role/team/*", true),
+            ("Deny", "ArnLike", "arn:aws:iam::*:role/team/a", true),
+            ("Deny", "ArnLike", "arn:aws:iam::*:role/*", true),
         ] {
             let condition = json!({ operator: { "aws:PrincipalArn": arn } });
             let statement =
