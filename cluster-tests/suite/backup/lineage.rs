@@ -91,14 +91,18 @@ async fn the_later_backup_of_a_drill_undoes_no_change_of_production() -> anyhow:
     production
         .run_all(&[
             "tenant create acme",
-            "tenant create beta",
+            "tenant create beta --label customer=1",
             "tenant suspend beta",
             &format!("queue create q {OPEN}"),
         ])
         .await?;
     let revoked = create_key(&production).await?;
     let restore = back_up(&production, &location).await?;
-    drill.backup(&restore, &location).await?;
+    let restored = drill.try_backup(&restore, &location).await?;
+    for warning in ["repeat those revocations", "erase-labels"] {
+        assert!(restored.said.contains(warning), "{restored:?}");
+    }
+    restored.well()?;
 
     let replacement = create_key(&production).await?;
     production
@@ -111,7 +115,9 @@ async fn the_later_backup_of_a_drill_undoes_no_change_of_production() -> anyhow:
         .await?;
     back_up(&production, &location).await?;
     drill.run("queue set q VisibilityTimeout=5").await?;
-    let restore_drill = back_up(&drill, &location).await?;
+    let created = drill.try_backup("create", &location).await?;
+    assert!(created.said.contains("for a drill"), "{created:?}");
+    let restore_drill = format!("restore --backup {}", text(&created.well()?, "id")?);
 
     for (node, restore) in [(&target, restore), (&of_drill, restore_drill)] {
         node.backup(&restore, &location).await?;

@@ -20,6 +20,7 @@ use hikyaku_proto::admin as wire;
 use hikyaku_queue::{Destination, Partition, PartitionId, QueueId};
 use tokio::time::Instant;
 
+use crate::access::cluster_number;
 use crate::catalogue::{self, Catalogue, undecodable};
 use crate::cluster::{Cluster, snapshot};
 use crate::error::{BackupError, Result, some_of};
@@ -106,6 +107,12 @@ pub async fn create(
                 (Vec::new(), Some(warning))
             }
         };
+        if follows_its_source(&catalogue, &existing) {
+            (repository.note)(
+                "warning: this cluster was restored from one that also backs up to this location, so its changes of keys and \
+                 permissions will apply to restores of those backups; for a drill, use another location",
+            );
+        }
         manifest.follow(&existing);
         drop(existing);
         let waiting = || {
@@ -148,6 +155,19 @@ pub async fn create(
     let created = created.await;
     lease.release().await;
     created
+}
+
+/// Whether a cluster that this one was restored from has a later backup than any of its own. `existing` is oldest first.
+fn follows_its_source(catalogue: &Catalogue, existing: &[Backup]) -> bool {
+    let tenants = catalogue.records.tenants.values();
+    let sources: BTreeSet<u128> = tenants
+        .flat_map(|record| record.lineage.clusters.keys().copied())
+        .collect();
+    existing
+        .iter()
+        .rev()
+        .take_while(|backup| backup.manifest.cluster != catalogue.cluster)
+        .any(|backup| sources.contains(&cluster_number(&backup.manifest.cluster)))
 }
 
 impl<C: Cluster> Run<'_, '_, '_, C> {

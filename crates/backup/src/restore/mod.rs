@@ -22,7 +22,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    Feature, QueueRecord, QueueRole, RecordChange, Records, RuleRecord, TenantId,
+    Feature, QueueRecord, QueueRole, RecordChange, Records, RuleRecord, TenantId, TenantRecord,
 };
 use hikyaku_proto::admin as wire;
 
@@ -197,6 +197,13 @@ async fn run(
     if !sides.is_same_cluster && !options.pauses_http_subscriptions {
         warn_of_webhooks(repository, &plan);
     }
+    if !sides.is_same_cluster || target.format_level < Feature::GrantRecords.level().0 {
+        (repository.note)(
+            "warning: keys, tokens, roles and permissions that were revoked after the latest backup become valid again; \
+             repeat those revocations",
+        );
+    }
+    warn_of_labels(repository, &plan, sides.target);
 
     let mut transfer = Transfer {
         cluster,
@@ -282,6 +289,22 @@ fn warn_of_webhooks(repository: &Repository, plan: &Plan) {
         (repository.note)(&format!(
             "warning: when this restore ends, its HTTP subscriptions ({count}) post to their real endpoints; for a drill, \
              stop it and repeat it with --pause-http-subscriptions"
+        ));
+    }
+}
+
+/// The backup cannot know of a later erasure.
+fn warn_of_labels(repository: &Repository, plan: &Plan, target: &Records) {
+    let brings_labels = |record: &&TenantRecord| {
+        let existing = target.tenants.get(&record.tenant);
+        existing.is_none_or(|existing| existing.state.is_gone())
+            && !record.settings.labels.is_empty()
+    };
+    let count = plan.tenants.iter().filter(brings_labels).count();
+    if count > 0 {
+        (repository.note)(&format!(
+            "warning: tenants ({count}) are restored with the labels in the backup; repeat any later \
+             `hikyaku tenant erase-labels`"
         ));
     }
 }
