@@ -201,7 +201,9 @@ class Backups(unittest.TestCase):
                 self.assert_first_delivery(tenant, cluster)
             self.vault.call("POST", "sys/quotas/rate-limit/slow", path="transit/", rate=1)
             self.addCleanup(self.vault.call, "DELETE", "sys/quotas/rate-limit/slow")
-            self.assertEqual(cluster.command("encryption", "reseal").json()["abandoned_data_keys"], 0)
+            reseal = cluster.command("encryption", "reseal")
+            self.assertEqual(reseal.json()["abandoned_data_keys"], 0)
+            self.assertIn("the same Vault", reseal.log())
 
     def test_no_key_moves_to_transit_while_it_rejects_the_token(self) -> None:
         def new_token() -> str:

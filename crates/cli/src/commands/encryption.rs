@@ -103,7 +103,14 @@ async fn reseal(args: &ConnectionArgs, allow_unchecked: bool) -> anyhow::Result<
         "resealed data keys: {}, access keys: {}",
         total.data_keys, total.access_keys
     ));
-    show(args, &connection.request(&v1::GetEncryption {}).await?)?;
+    let state = connection.request(&v1::GetEncryption {}).await?;
+    show(args, &state)?;
+    if state.wrapping_key.as_deref() == Some("transit") {
+        note(
+            "warning: a reseal does not check that all nodes and routers use the same Vault; compare their \
+             encryption.transit settings before you destroy a key",
+        );
+    }
     if total.failures.is_empty() {
         note(
             "if you use IAM roles, keep the previous sealing key for 12 hours: removing it ends its sessions",

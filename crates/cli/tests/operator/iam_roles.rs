@@ -52,7 +52,8 @@ fn a_role_is_declared_changed_and_explains_its_rejections() {
         server.fails(&update, "tokens meant for");
     }
     server.fails("issuer update k8s --discovery", "url: must use https");
-    server.ok("iam-role update acme orders --full-access");
+    let updated = server.run("iam-role update acme orders --full-access --subject shop:*");
+    assert!(updated.notes.contains("iam-role revoke"), "{updated:?}");
     let list = "iam-role list --issuer k8s -o csv --no-headers";
     assert_eq!(server.ok(list), "orders,100000000001,k8s,shop:*,full");
     let revoked = server.json("iam-role revoke acme orders --yes");
@@ -82,7 +83,8 @@ fn check_tokens(server: &Fixture, key: &KeyPair, file: &Path) {
     check("aud", json!("vault"), &["audience", "vault", "queues"]);
     check("kid", json!("k2"), &["unknown_key", "k2", "k1"]);
     check("exp", json!(1), &["expired", "this node's time"]);
-    server.ok("tenant suspend acme");
+    let suspended = server.run("tenant suspend acme");
+    assert!(suspended.notes.contains("iam-role revoke"), "{suspended:?}");
     check("sub", json!("shop:a"), &["inactive_tenant"]);
     server.fails("issuer delete k8s", "IAM roles (1)");
     server.ok("issuer delete k8s --yes");

@@ -191,7 +191,14 @@ async fn update(args: &ConnectionArgs, given: Settings) -> anyhow::Result<()> {
         request.changes != v1::IamRoleChanges::default(),
         "no changes given"
     );
-    show(args, request).await
+    let changes_subjects = request.changes.subjects.is_some();
+    show(args, request).await?;
+    if changes_subjects {
+        note(
+            "warning: the sessions of a removed subject work again if you add it back; `hikyaku iam-role revoke` ends them",
+        );
+    }
+    Ok(())
 }
 
 async fn list(

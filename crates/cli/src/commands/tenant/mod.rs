@@ -337,6 +337,12 @@ fn page(tenant: &v1::Tenant, usage: Option<&Usage>) -> Table {
 async fn set(args: &ConnectionArgs, one: One, state: wire::TenantState) -> anyhow::Result<()> {
     let mut connection = Connection::open(args).await?;
     let tenant = provisioning::set_tenant_state(&mut connection, one.tenant, state).await?;
+    if tenant.state == TenantState::Suspended {
+        note(
+            "warning: its messages and pending deliveries still expire, and its access keys and sessions work again when it is \
+             resumed; if one has leaked, run `hikyaku key disable` or `hikyaku iam-role revoke`",
+        );
+    }
     show_one(args, &tenant)
 }
 
