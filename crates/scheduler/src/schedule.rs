@@ -25,7 +25,7 @@ pub struct Schedule {
     pub created_ms: u64,
     /// When it was last written. A rate without a start counts from here.
     pub modified_ms: u64,
-    /// Replaces `modified_ms` in that, if an operator's change has kept the phase.
+    /// Replaces `modified_ms` in that, if an update has kept the phase.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub origin_ms: Option<u64>,
     /// `ClientToken` of the last write.

@@ -84,11 +84,8 @@ pub(super) async fn run(
             }
             Some(timer) => {
                 schedule.created_ms = old.as_ref().map_or(now_ms, |old| old.created_ms);
-                // Only an operator expects a version. A schedule that is enabled again starts anew, like a rule.
-                if let Some(old) = old
-                    .as_ref()
-                    .filter(|_| expected.is_some() && timer.is_enabled)
-                {
+                // A schedule that is enabled again starts anew, like a rule.
+                if let Some(old) = old.as_ref().filter(|_| timer.is_enabled) {
                     schedule.keep_phase_of(old);
                 }
             }
