@@ -205,6 +205,19 @@ fn a_missing_dead_letter_queue_is_accepted_with_a_warning() {
 }
 
 #[test]
+fn a_message_that_is_skipped_for_a_small_storage_limit_is_logged() {
+    let mut server = Server::start(&["--limits-tenant-stored-bytes", "4096"]);
+    line(&server, "queue create jobs");
+    line(&server, "topic create events Hikyaku.OnFullSubscriber=Skip");
+    line(&server, "topic subscribe events jobs");
+
+    line(&server, &format!("publish events {}", "x".repeat(10_000)));
+
+    let warning = "skipped messages for a full subscriber";
+    server.process.wait_for_line(warning).unwrap();
+}
+
+#[test]
 fn a_fifo_topic_takes_standard_input_and_deduplicates() {
     let server = Server::start(&[]);
     line(&server, "queue create steps.fifo");
@@ -271,8 +284,8 @@ fn output_has_no_control_characters_and_the_audit_log_no_secrets() {
 }
 
 #[test]
-fn show_explains_a_failed_replay() {
-    let server = Server::start(&[]);
+fn show_and_the_log_explain_a_failed_replay() {
+    let mut server = Server::start(&[]);
     line(
         &server,
         r#"topic create log.fifo ArchivePolicy={"MessageRetentionPeriod":"1"}"#,
@@ -295,4 +308,20 @@ fn show_explains_a_failed_replay() {
         describe(&server, "log.fifo")["Subscriptions"][0]["ReplayStatus"],
         "Failed"
     );
+    server.process.wait_for_line("a replay has failed").unwrap();
+
+    line(
+        &server,
+        "publish log.fifo two --group g --deduplication-id 2",
+    );
+    server
+        .process
+        .wait_for_line("dropped undeliverable messages")
+        .unwrap();
+
+    line(&server, "topic set log.fifo ArchivePolicy={}");
+    server
+        .process
+        .wait_for_line("the archive was deleted")
+        .unwrap();
 }

@@ -53,7 +53,8 @@ impl Delivery {
             (_, reply) => return Err(unexpected(&reply).into()),
         };
         for (event, result) in emit.events.iter().zip(&results) {
-            count(&mut self.relays.counts(), event, result);
+            let dropped = count(&mut self.relays.counts(), event, result);
+            self.note_dropped(source, dropped);
             if let Some(guard) = &event.guard {
                 self.firing.count(guard, result);
             }
@@ -69,12 +70,14 @@ impl Delivery {
     }
 }
 
-/// Counts the failures that are decided when an event is stored. The relay counts the deliveries.
-fn count(counts: &mut TopicCounts, event: &Emission, result: &Result<(), EmitError>) {
+/// Counts the failures that are decided when an event is stored, and returns the number of dropped copies. The relay
+/// counts the deliveries.
+fn count(counts: &mut TopicCounts, event: &Emission, result: &Result<(), EmitError>) -> u64 {
     if result.is_err() {
         counts.throttled += u64::from(event.guard.is_none());
-        return;
+        return 0;
     }
+    let mut dropped = 0;
     for route in &event.routes {
         match route.target {
             Ok(_) => continue,
@@ -82,6 +85,7 @@ fn count(counts: &mut TopicCounts, event: &Emission, result: &Result<(), EmitErr
             Err(Failure::Denied) => counts.deliveries.denied += 1,
             Err(_) => counts.deliveries.failed += 1,
         }
-        counts.dropped += u64::from(route.dead_letter.is_none());
+        dropped += u64::from(route.dead_letter.is_none());
     }
+    dropped
 }

@@ -137,7 +137,8 @@ impl Delivery {
             reply => return Err(unexpected(&reply).into()),
         };
         if let Operation::Publish(publish) = &request.operation {
-            count(&mut self.relays.counts(), publish, &sent);
+            let dropped = count(&mut self.relays.counts(), publish, &sent);
+            self.note_dropped(topic, dropped);
             if awaits_delivery {
                 let routes = publish.subscribers.iter().flat_map(|it| &it.routes);
                 let targets =
@@ -179,12 +180,24 @@ impl Delivery {
             counts.deliveries.delivered += u64::from(report.delivered);
             counts.deliveries.failed += u64::from(report.failed);
             counts.deliveries.dead_lettered += u64::from(report.dead_lettered);
-            counts.dropped += u64::from(report.failed.saturating_sub(report.dead_lettered));
         }
+        let dropped = report.failed.saturating_sub(report.dead_lettered);
+        self.note_dropped(topic, u64::from(dropped));
         let request =
             self.node
                 .request(topic, topic.descriptor.spread[0], Operation::Report(report));
         self.node.router().call(&request).await.map(drop)
+    }
+
+    /// Counts and logs the failed deliveries of a topic, bus or schedule group that no dead-letter queue has taken.
+    pub(crate) fn note_dropped(&self, source: &QueueRecord, dropped: u64) {
+        if dropped == 0 {
+            return;
+        }
+        self.relays.counts().dropped += dropped;
+        if self.copies_log_limit.allows(source.tenant) {
+            tracing::warn!(tenant = %source.tenant, source = source.own_name(), dropped, "dropped undeliverable messages that no dead-letter queue took");
+        }
     }
 
     /// Counts a publish or an event that was rejected for a full subscriber of another tenant.
@@ -265,12 +278,13 @@ impl Delivery {
     }
 }
 
-/// Counts what is decided when a message is published.
-fn count(counts: &mut TopicCounts, publish: &Publish, sent: &[Sent]) {
+/// Counts what is decided when a message is published. Returns the number of dropped copies.
+fn count(counts: &mut TopicCounts, publish: &Publish, sent: &[Sent]) -> u64 {
     let is_new = sent.iter().map(|it| u32::from(!it.duplicate));
     let new: u32 = is_new.zip(0..).map(|(bit, position)| bit << position).sum();
     let among = |mask: u32| u64::from((mask & new).count_ones());
     counts.published += among(new);
+    let mut dropped = 0;
     for subscriber in &publish.subscribers {
         counts.deliveries.filtered += among(subscriber.filtered);
         for route in &subscriber.routes {
@@ -281,8 +295,9 @@ fn count(counts: &mut TopicCounts, publish: &Publish, sent: &[Sent]) {
                 Err(_) => counts.deliveries.failed += among(route.messages),
             }
             if route.dead_letter.is_none() {
-                counts.dropped += among(route.messages);
+                dropped += among(route.messages);
             }
         }
     }
+    dropped
 }

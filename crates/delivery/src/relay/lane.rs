@@ -385,6 +385,13 @@ impl Lane<'_> {
     async fn report(self, flow: Flow, stall: Stall) {
         let partition = self.source.partition();
         tracing::debug!(partition = partition.0, topic = flow.source.0, %stall, "a delivery is delayed");
+        if matches!(stall, Stall::Unreadable) {
+            tracing::warn!(
+                partition = partition.0,
+                topic = flow.source.0,
+                "a published message cannot be read, so later ones wait; check for corruption and an unavailable key"
+            );
+        }
         let report = Operation::Report(Report {
             error: Some(format!("delayed: {stall}")),
             ..Report::new(flow.subscription)

@@ -105,6 +105,9 @@ impl ReplayJob {
                 ..empty.step
             };
             self.has_failed = delivery.step_replay(replay, failure).await;
+            if self.has_failed {
+                warn_of_failure(delivery, &parties, "it kept the archive too long");
+            }
             return Some(Step::Stalled(None));
         }
         if parties.has_suspended(node) {
@@ -121,10 +124,13 @@ impl ReplayJob {
         let Some(mut allowances) = admit(delivery, &mut step).await else {
             return held("the queue's owner is at its limit of stored bytes");
         };
-        let copies = step.items.len() as u32;
+        let (copies, is_failure) = (step.items.len() as u32, step.has_failed);
         if !delivery.step_replay(replay, step).await {
             allowances.cancel();
             return Some(Step::Stalled(None));
+        }
+        if is_failure {
+            warn_of_failure(delivery, &parties, "its queue is missing or denies it");
         }
         self.taken = Some((order, copies));
         Some(Step::Progress(Duration::ZERO, None))
@@ -160,6 +166,13 @@ impl ReplayJob {
         if let Some(source) = self.delivery.node.catalogue().get(self.replay.source) {
             self.delivery.report_deliveries(&source, report).await.ok();
         }
+    }
+}
+
+/// A subscription gets what is published during its replay only through that replay.
+fn warn_of_failure(delivery: &Delivery, parties: &Parties, reason: &str) {
+    if delivery.log_limit.allows(parties.requester) {
+        tracing::warn!(tenant = %parties.requester, source = parties.source.own_name(), reason, "a replay has failed; start another to get the messages that it has not delivered");
     }
 }
 

@@ -52,10 +52,26 @@ pub(crate) async fn report(delivery: Arc<Delivery>) {
         }
         for (queue, report) in reports {
             match busy.insert(queue) {
-                true => running.push(send(node, &slots, queue, report).map(move |()| queue)),
+                true => {
+                    warn_of_skips(&delivery, queue, &report);
+                    running.push(send(node, &slots, queue, report).map(move |()| queue));
+                }
                 false => node.queue_reports().put_back(queue, &report, false),
             }
         }
+    }
+}
+
+/// Names the receiver's storage limit, because a burst can exhaust a small one although the consumers keep up.
+fn warn_of_skips(delivery: &Delivery, id: QueueId, report: &Report) {
+    if report.failed > 0
+        && let Some(queue) = delivery.node.catalogue().get(id)
+        && delivery.copies_log_limit.allows(queue.tenant)
+    {
+        // The name of a buffer is the id that unsubscribes its endpoint.
+        let name = (queue.role() == QueueRole::Queue).then_some(queue.own_name());
+        let stored_bytes_limit = delivery.storage_limit(queue.tenant);
+        tracing::warn!(tenant = %queue.tenant, queue = name, skipped = report.failed, stored_bytes_limit, "skipped messages for a full subscriber; consume its backlog or raise its tenant's stored_bytes");
     }
 }
 

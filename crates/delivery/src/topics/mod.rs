@@ -57,6 +57,8 @@ pub struct Delivery {
     pub events_without_bus: AtomicU64,
     /// For warnings that tenants cause.
     pub log_limit: LogLimit,
+    /// For those about dropped and skipped copies, which are frequent enough to hide the others.
+    pub(crate) copies_log_limit: LogLimit,
     /// Decides which queues accept a topic.
     pub queues: QueueAccess,
     /// Signs envelopes.
@@ -133,6 +135,7 @@ impl Delivery {
             bus_plans: PlanCache::default(),
             events_without_bus: AtomicU64::default(),
             log_limit: LogLimit::default(),
+            copies_log_limit: LogLimit::default(),
             signing_slots: CpuSlots::default(),
             signed_publishes: Gathering::default(),
             filter_slots: CpuSlots::default(),

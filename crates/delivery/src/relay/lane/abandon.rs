@@ -41,9 +41,11 @@ impl Lane<'_> {
         let request = Request::new(source, QueueId(0), operation);
         if let Reply::Abandoned { failed, dropped } = self.node.router().call(&request).await?.reply
         {
-            let mut counts = self.relays.counts();
-            counts.deliveries.failed += u64::from(failed);
-            counts.dropped += u64::from(dropped);
+            self.relays.counts().deliveries.failed += u64::from(failed);
+            match first.and_then(|item| self.node.catalogue().get(item.topic)) {
+                Some(sender) => self.delivery.note_dropped(&sender, u64::from(dropped)),
+                None => self.relays.counts().dropped += u64::from(dropped),
+            }
         }
         state.progress.notify_waiters();
         Ok(())

@@ -3,6 +3,7 @@
 mod actions;
 mod audit;
 mod authorise;
+mod backlogs;
 pub(crate) mod call;
 mod confirmations;
 mod errors;

@@ -53,6 +53,38 @@ pub(super) async fn has_just_started(call: &Call<'_>) -> Result<bool, SnsError> 
     Ok(is_recent && status(call, record).await? == Some(IN_PROGRESS))
 }
 
+/// Whether the call's subscription has a replay that is running, or whose state cannot be read now.
+pub(super) async fn may_be_running(call: &Call<'_>) -> bool {
+    let Ok(record) = call.subscription() else {
+        return false;
+    };
+    matches!(status(call, record).await, Ok(Some(IN_PROGRESS)) | Err(_))
+}
+
+/// A subscription gets what is published during its replay only through that replay, which the call has ended.
+pub(super) fn warn_of_stop(call: &Call<'_>, reason: &str) {
+    if let Ok(topic) = call.topic()
+        && call.delivery.log_limit.allows(call.tenant.id)
+    {
+        tracing::warn!(tenant = %call.tenant.id, topic = topic.own_name(), reason, "an unfinished replay does not deliver the messages that were published during it");
+    }
+}
+
+/// Warns if the call has deleted the archive of a topic whose subscriptions have replays.
+pub(super) fn warn_if_archive_is_deleted(call: &Call<'_>) {
+    if let Ok(before) = call.topic()
+        && before.options().history_seconds.is_some()
+        && let Some((after, records)) = call
+            .node
+            .catalogue()
+            .topic_with_subscriptions(before.descriptor.id)
+        && after.options().history_seconds.is_none()
+        && records.iter().any(|record| record.replay().is_some())
+    {
+        warn_of_stop(call, "the archive was deleted");
+    }
+}
+
 /// Fails if new attributes would replace a concurrent replay of another period, whose caller is told of success.
 pub(super) fn check_concurrent(
     call: &Call<'_>,

@@ -28,6 +28,7 @@ use hikyaku_sns::subscription_attributes::{Changes, REDRIVE, SubscriptionAttribu
 use hikyaku_sqs::action::Action as QueueAction;
 use hikyaku_sqs::arn::QueueArn;
 
+use super::backlogs;
 use super::call::{ATTEMPTS, Call};
 use super::confirmations::{change, send_token};
 use super::errors::{is_conflict, of_change};
@@ -280,7 +281,11 @@ pub(super) async fn unsubscribe(call: &Call<'_>, arn: &SubscriptionArn) -> Resul
 /// Removes the subscription in any state, if it exists.
 pub(crate) async fn remove(call: &Call<'_>) -> Result<(), SnsError> {
     let removed = match call.subscription() {
-        Ok(record) => change(call, record, |_| Ok(Some(SubscriptionChange::Remove))).await,
+        Ok(record) => {
+            let backlog = backlogs::count(call, std::slice::from_ref(record)).await;
+            let changed = change(call, record, |_| Ok(Some(SubscriptionChange::Remove))).await;
+            changed.map(|()| backlogs::warn_of_discarded(call, backlog))
+        }
         Err(missing) => Err(missing),
     };
     removed.or_else(|error| {
@@ -296,6 +301,7 @@ pub(crate) async fn set_attributes(call: &Call<'_>, changes: &Changes) -> Result
     check_attributes(call, given(FILTER), given(REDRIVE)).await?;
     let has_just_started =
         changes.contains_key(REPLAY_POLICY) && replays::has_just_started(call).await?;
+    let stops_replay = changes.contains_key(REPLAY_POLICY) && replays::may_be_running(call).await;
     let decide = |record: &SubscriptionRecord| {
         let queue = QueueArn::try_parse(record.endpoint.as_str());
         let is_fifo_queue = queue.is_some_and(|it| it.name.is_fifo());
@@ -310,7 +316,11 @@ pub(crate) async fn set_attributes(call: &Call<'_>, changes: &Changes) -> Result
         }
         Ok((attributes != record.attributes).then_some(SubscriptionChange::Attributes(attributes)))
     };
-    change(call, call.subscription()?, decide).await
+    change(call, call.subscription()?, decide).await?;
+    if stops_replay {
+        replays::warn_of_stop(call, "its ReplayPolicy was changed or removed");
+    }
+    Ok(())
 }
 
 pub(super) async fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError> {

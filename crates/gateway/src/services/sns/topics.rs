@@ -21,6 +21,7 @@ use hikyaku_sns::topic_attributes::TopicAttributes;
 
 use super::call::{ATTEMPTS, Call};
 use super::errors::{is_conflict, of_change, unavailable};
+use super::{backlogs, replays};
 
 /// Creates a topic, or finds one that has the given attributes and tags.
 pub(crate) async fn create(
@@ -90,8 +91,16 @@ pub(crate) async fn delete(call: &Call<'_>) -> Result<(), SnsError> {
         let message = "Invalid state: Cannot delete a topic with an ArchivePolicy";
         return Err(SnsError::new(ErrorCode::InvalidState, message));
     }
-    match call.node.delete_queue(topic.descriptor.id).await {
-        Ok(()) | Err(ControlError::Refused(DeleteQueueError::NoSuchQueue(_))) => Ok(()),
+    let id = topic.descriptor.id;
+    let found = call.node.catalogue().topic_with_subscriptions(id);
+    let subscriptions = found.map(|(_, records)| records).unwrap_or_default();
+    let backlog = backlogs::count(call, &subscriptions).await;
+    match call.node.delete_queue(id).await {
+        Ok(()) => {
+            backlogs::warn_of_discarded(call, backlog);
+            Ok(())
+        }
+        Err(ControlError::Refused(DeleteQueueError::NoSuchQueue(_))) => Ok(()),
         Err(ControlError::Unavailable(_)) => Err(unavailable()),
     }
 }
@@ -144,7 +153,9 @@ pub(crate) async fn set_attributes(
         check_restrictions(changes.get("Policy"), stored.get("Policy"))?;
         Ok(Some(changes))
     };
-    update(call, depends_on_record, change).await
+    update(call, depends_on_record, change).await?;
+    replays::warn_if_archive_is_deleted(call);
+    Ok(())
 }
 
 /// Replaces the topic's policy by what `edit` makes of it, if anything.
