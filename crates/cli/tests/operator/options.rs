@@ -229,7 +229,9 @@ fn a_limit_moves_between_a_tag_and_an_attribute() {
     let server = Fixture(Server::start(&[]));
     let tag = "[\"jobs.fifo\"]\ntags.\"Hikyaku.Rate\" = \"10/1\"\n";
     for file in [tag, &*tag.replace("tags.", ""), tag] {
-        apply(&server.0, file, &["--reset-omitted"]);
+        let notes = apply(&server.0, file, &["--reset-omitted"]).notes;
+        let is_warned = notes.contains("Hikyaku.Rate is briefly off");
+        assert_eq!(is_warned, file != tag, "{notes}");
         let shown = server.json("queue show jobs.fifo");
         assert_eq!(shown["Attributes"]["Hikyaku.Rate"], "10/1");
         assert_eq!(export(&server.0), file);
@@ -248,4 +250,27 @@ fn apply_does_not_delete_a_history_to_replace_its_tag() {
         &["--reset-omitted"],
         "keep the tag",
     );
+}
+
+#[test]
+fn changes_that_delete_messages_come_with_a_warning() {
+    let mut server = Fixture(Server::start(&[]));
+    let file = "[failed]\n[jobs]\nDeadLetterQueue = 'failed'\n'Hikyaku.OnExpiry' = 'DeadLetter'\n";
+    let tagged = format!("{file}tags.'Hikyaku.HistorySeconds' = '60'");
+    apply(&server.0, &tagged, &[]);
+    apply(&server.0, &format!("{file}tags = {{}}"), &[]);
+    let removed = "Hikyaku.HistorySeconds was lowered or removed";
+    server.0.process.wait_for_line(removed).unwrap();
+
+    let raised = server.run("queue set jobs Hikyaku.HistorySeconds=600");
+    assert!(raised.code == 0 && raised.notes.is_empty(), "{raised:?}");
+    let lowered = server.run("queue set jobs Hikyaku.HistorySeconds= MessageRetentionPeriod=60");
+    for change in ["HistorySeconds from 600 s to 0 s", "from 345600 s to 60 s"] {
+        assert!(lowered.notes.contains(change), "{lowered:?}");
+    }
+    server.0.process.wait_for_line(removed).unwrap();
+
+    server.ok("queue delete failed --yes");
+    let dropped = "the expired messages of its sources are dropped";
+    server.0.process.wait_for_line(dropped).unwrap();
 }

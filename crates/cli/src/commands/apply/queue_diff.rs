@@ -53,6 +53,14 @@ impl QueueDiff {
         for key in &untag {
             if tagged.remove(key).is_some() {
                 check_history(queue, key, wanted)?;
+                if wanted
+                    .attributes
+                    .get(key)
+                    .is_some_and(|value| !value.is_empty())
+                {
+                    let text = format!("{key} is briefly off while an attribute replaces its tag");
+                    diff.warn(place, &text);
+                }
                 after_untag.attributes.remove(key);
             }
         }

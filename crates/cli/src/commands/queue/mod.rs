@@ -349,9 +349,37 @@ async fn set(
     queue: &str,
     attributes: Vec<(String, String)>,
 ) -> anyhow::Result<()> {
-    let input = json!({ "QueueUrl": queue, "Attributes": Strings::from_iter(attributes) });
+    let attributes = Strings::from_iter(attributes);
     let mut queues = TenantQueues::open(args).await?;
-    queues.run("SetQueueAttributes", &input).await.map(drop)
+    let warnings = loss_warnings(&mut queues, queue, &attributes).await;
+    let input = json!({ "QueueUrl": queue, "Attributes": attributes });
+    queues.run("SetQueueAttributes", &input).await?;
+    for warning in &warnings {
+        note(warning);
+    }
+    Ok(())
+}
+
+/// A warning for each of these attributes that deletes messages; none if the caller may not read the current ones.
+async fn loss_warnings(queues: &mut TenantQueues, queue: &str, wanted: &Strings) -> Vec<String> {
+    let periods = [Attribute::MessageRetentionPeriod, Attribute::HistorySeconds];
+    let names = periods.map(Attribute::as_str);
+    if !names.iter().any(|name| wanted.contains_key(*name)) {
+        return Vec::new();
+    }
+    let input = json!({ "QueueUrl": queue, "AttributeNames": ["All"] });
+    let Ok(current) = queues.run("GetQueueAttributes", &input).await else {
+        return Vec::new();
+    };
+    let warnings = names.into_iter().filter_map(|name| {
+        let before: u32 = current["Attributes"][name].as_str()?.parse().ok()?;
+        // An empty value turns the history off, and an invalid one fails the request.
+        let after: u32 = wanted.get(name)?.parse().unwrap_or(0);
+        (after < before).then(|| {
+            format!("warning: lowering {name} from {before} s to {after} s deletes older messages")
+        })
+    });
+    warnings.collect()
 }
 
 /// Purges or deletes a queue.

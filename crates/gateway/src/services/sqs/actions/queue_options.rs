@@ -47,14 +47,18 @@ pub(super) async fn edit(
         }
         let tags = Tags::from_stored(tags);
         tags.check_count(&record.name)?;
+        let changed = current.with(&changes)?;
         let change = ChangeOptions {
             queue: record.descriptor.id,
             revision: record.revision,
-            attributes: attributes::to_update(&changes, &current.with(&changes)?),
+            attributes: attributes::to_update(&changes, &changed),
             tags: tags.into_map(),
         };
         match call.node.change_options(change).await {
-            Ok(()) => return Ok(NO_OUTPUT),
+            Ok(()) => {
+                warn_if_history_shrinks(&record, &changed);
+                return Ok(NO_OUTPUT);
+            }
             Err(ControlError::Refused(ChangeOptionsError::Outdated)) => {}
             Err(ControlError::Refused(ChangeOptionsError::Attributes(error))) => {
                 return Err(attributes::refusal(error));
@@ -65,4 +69,19 @@ pub(super) async fn edit(
         }
     }
     Err(SqsError::throttled())
+}
+
+/// The response has no room for a warning, and Terraform removes a tag that is not declared without being asked to.
+pub(super) fn warn_if_history_shrinks(record: &QueueRecord, changed: &QueueAttributes) {
+    let before_seconds = record.options().history_seconds.unwrap_or(0);
+    let after_seconds = changed.options().history_seconds.unwrap_or(0);
+    if after_seconds < before_seconds {
+        tracing::warn!(
+            tenant = %record.tenant,
+            queue = record.name.as_str(),
+            before_seconds,
+            after_seconds,
+            "Hikyaku.HistorySeconds was lowered or removed, which deletes the older history"
+        );
+    }
 }

@@ -29,6 +29,8 @@ pub(super) async fn run(
         queue: queue.descriptor.id,
         attributes: attributes::to_update(&changes, &changed),
     };
-    let changed = call.node.set_attributes(change).await;
-    changed.map(|()| NO_OUTPUT).map_err(attributes::of_change)
+    let stored = call.node.set_attributes(change).await;
+    stored.map_err(attributes::of_change)?;
+    queue_options::warn_if_history_shrinks(&queue, &changed);
+    Ok(NO_OUTPUT)
 }
