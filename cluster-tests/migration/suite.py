@@ -154,7 +154,13 @@ class BetweenClusters(Case):
             server.create_queue("orders.fifo", **{"Hikyaku.MaximumBatchSize": "1000"})
         sent = ledger("orders.fifo", 30, groups=1)
         old.send("orders.fifo", sent)
-        self.hikyaku(*shovel(old, new, "orders.fifo"), *UNTIL_EMPTY)
+        old.create_queue("failed.fifo")
+        policy = {"deadLetterTargetArn": old.attributes("failed.fifo")["QueueArn"], "maxReceiveCount": 5}
+        old.sqs.set_queue_attributes(
+            QueueUrl=old.queue_url("orders.fifo"), Attributes={"RedrivePolicy": json.dumps(policy)}
+        )
+        done = self.hikyaku(*shovel(old, new, "orders.fifo"), *UNTIL_EMPTY)
+        self.assertIn("remove the source's redrive policy first", done.stderr)
         with urlopen(f"{old.url}/metrics", timeout=30) as page:
             self.assertIn('requests_total{action="DeleteMessageBatch",code="OK"} 3\n', page.read().decode())
         self.check(sent, new.drain("orders.fifo"))

@@ -47,6 +47,7 @@ pub async fn relay(
     endpoint: SqsConnector,
     shutdown: impl Future<Output = ()>,
 ) -> Result<(), RelayError> {
+    settings.database.warn_if_unauthenticated();
     let listener = match settings.metrics_listen {
         Some(address) => {
             let listener = TcpListener::bind(address).await;

@@ -93,6 +93,9 @@ async fn consume(
         })
         .await;
     }
+    info!(
+        "the Lambda Runtime API has no authentication: other local users can take messages, unless the worker has its own container"
+    );
     let watchdog = Watchdog::start(watchdog)
         .map_err(|error| WorkerError::Setup("start the watchdog", error))?;
     let function = Function::new(

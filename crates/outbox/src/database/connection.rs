@@ -59,6 +59,16 @@ impl Database {
         })
     }
 
+    /// As in libpq, the default `sslmode` accepts any server.
+    pub(crate) fn warn_if_unauthenticated(&self) {
+        if let Some(host) = self.options.unauthenticated_host() {
+            warn!(
+                host = host.name.as_str(),
+                "the database is not authenticated, so an impostor could read the password and send messages; set sslmode=verify-full and sslrootcert"
+            );
+        }
+    }
+
     pub(crate) async fn connect(&self) -> Result<Connection, DatabaseError> {
         let tls = MakeRustlsConnect::new(self.options.tls.load()?);
         let mut failures = Vec::new();

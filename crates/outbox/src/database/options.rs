@@ -96,6 +96,29 @@ pub(super) struct Host {
     pub(super) port: u16,
 }
 
+impl Options {
+    /// The first host across a network that an impostor could replace, because no verified certificate is required.
+    pub(super) fn unauthenticated_host(&self) -> Option<&Host> {
+        let requires_tls = matches!(
+            self.tls.mode,
+            SslMode::Require | SslMode::VerifyCa | SslMode::VerifyFull
+        );
+        if requires_tls && self.tls.roots.is_some() {
+            return None;
+        }
+        self.hosts.iter().find(|host| !host.is_local())
+    }
+}
+
+impl Host {
+    fn is_local(&self) -> bool {
+        match self.address.or_else(|| self.name.parse::<IpAddr>().ok()) {
+            Some(address) => address.is_loopback(),
+            None => self.name == "localhost" || self.name.starts_with('/'),
+        }
+    }
+}
+
 /// The connection string overrides its service, which overrides the environment.
 pub(super) fn parse(
     text: &str,
@@ -293,6 +316,23 @@ mod tests {
         let mode = |url| parse(url, |_| None).unwrap().tls.mode;
         assert_eq!(mode("postgres://h"), SslMode::Prefer);
         assert_eq!(mode("postgres://h?sslrootcert=system"), SslMode::VerifyFull);
+    }
+
+    #[test]
+    fn a_remote_host_is_authenticated_only_by_required_tls_with_roots() {
+        for (text, is_unauthenticated) in [
+            ("host=db", true),
+            ("host=localhost,192.0.2.1", true),
+            ("host=db sslmode=require", true),
+            ("host=db sslrootcert=ca.pem", true),
+            ("host=db sslmode=verify-full sslrootcert=ca.pem", false),
+            ("host=db hostaddr=127.0.0.1", false),
+            ("host=localhost,::1,/tmp", false),
+        ] {
+            let options = parse(text, |_| None).unwrap();
+            let host = options.unauthenticated_host();
+            assert_eq!(host.is_some(), is_unauthenticated, "{text}");
+        }
     }
 
     #[test]

@@ -123,6 +123,11 @@ async fn open(
             max_receive_count,
             "the source has a redrive policy; move its dead-letter queue afterwards"
         );
+        if source.is_fifo() {
+            warn!(
+                "an interrupted shovel can turn messages into dead letters, out of their group's order; remove the source's redrive policy first"
+            );
+        }
     }
     if source.is_fifo() && !destination.is_fifo() {
         warn!("the destination is a standard queue, which does not keep the order of groups");
