@@ -2,7 +2,7 @@
 //!
 //! Each block of shell commands on a page says in its first line what becomes of it:
 //!
-//! - `run=dev`: run here against `hikyaku dev`.
+//! - `run=dev`: run here, page after page, against one server that accepts any credentials and has a sealing key.
 //! - `run=cluster`: run here against a cluster of several nodes.
 //! - `run=tenants`, `run=tenants-eventually`: run by `walkthrough`, which also checks the output.
 //! - `run=replacement`: run by `replacement`, against a cluster of three nodes.

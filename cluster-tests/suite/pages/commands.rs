@@ -102,22 +102,37 @@ async fn settled(servers: &[Server], address: &str) -> anyhow::Result<()> {
     .await
 }
 
+/// Commands that create the queues of a page's examples for AWS's command line, which another test runs.
+fn awscli_queues(page: &Page) -> String {
+    let blocks = page.blocks();
+    let blocks = blocks.iter().filter(|block| block.info == "sh run=awscli");
+    let names = blocks.flat_map(|block| block.text.split("create-queue --queue-name ").skip(1));
+    let names = names.filter_map(|following| following.split_whitespace().next());
+    names
+        .flat_map(|name| ["hikyaku queue create ", name, "\n"])
+        .collect()
+}
+
+/// All pages share the server, as they do for a reader, who comes to the reference of the commands last.
 #[tokio::test(crate = "seeded")]
 async fn commands_for_one_server_work() -> anyhow::Result<()> {
+    let mut server = Server::alone(&[])?;
+    server.use_sealing_key()?;
+    server.restart().await?;
+    let admin = server.admin();
+    let mut in_order = manual();
+    in_order.sort_by_key(|page| page.path.ends_with("cli.md"));
     let mut pages = 0;
-    for page in manual() {
-        let Some(script) = script(&page, Mark::Dev) else {
+    for page in in_order {
+        let mut commands = awscli_queues(&page);
+        commands.push_str(&script(&page, Mark::Dev).unwrap_or_default());
+        if commands.is_empty() {
             continue;
-        };
-        let folder = tempfile::tempdir()?;
-        let mut server = Server::alone(&[])?;
-        server.use_sealing_key()?;
-        server.restart().await?;
-        let admin = server.admin();
-        let script = script.replace(CLIENTS, &server.address().to_string());
-        let script = script.replace(OPERATORS, &admin.to_string());
-        let script = format!("export HIKYAKU_ADMIN_ADDRESS={admin}\n{script}");
-        run(&page, &script, &folder).await?;
+        }
+        let commands = commands.replace(CLIENTS, &server.address().to_string());
+        let commands = commands.replace(OPERATORS, &admin.to_string());
+        let commands = format!("export HIKYAKU_ADMIN_ADDRESS={admin}\n{commands}");
+        run(&page, &commands, &tempfile::tempdir()?).await?;
         pages += 1;
     }
     ensure!(pages > 0, "no page has commands for one server");
