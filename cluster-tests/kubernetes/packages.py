@@ -4,6 +4,7 @@ Needs root, dpkg and socat. Servers run in network namespaces of their own, and 
 """
 
 import contextlib
+import json
 import os
 import shutil
 import socket
@@ -33,13 +34,19 @@ def is_ready() -> bool:
     return get("http://127.0.0.1:9324/readyz").startswith("ready")
 
 
-def check_image(binary: str, work: Path) -> None:
-    """With an https collector the image finds its CA certificates, and starts without them too."""
-    root, log = work / "root", work / "image.log"
+def unpack_image(binary: str, work: Path) -> Path:
+    """Builds the image, and returns the root of its file system."""
+    root = work / "root"
     root.mkdir()
     run(IMAGE / "make", binary, "hikyaku:test", work / "image.tar")
     run("tar", "-C", work, "-xf", work / "image.tar", "layer.tar")
     run("tar", "-C", root, "-xf", work / "layer.tar")
+    return root
+
+
+def check_image(binary: str, work: Path) -> None:
+    """With an https collector the image finds its CA certificates, and starts without them too."""
+    root, log = unpack_image(binary, work), work / "image.log"
     with socket.create_server(("127.0.0.1", 0)) as collector:
         command = [
             "chroot",
@@ -56,6 +63,35 @@ def check_image(binary: str, work: Path) -> None:
             with running(command, log, {"PATH": os.environ["PATH"]}):
                 expect(f"the image starts {'with' if has_roots else 'without'} CA certificates", is_ready)
                 assert ("no CA certificates" in log.read_text()) != has_roots
+
+
+def check_test_server(binary: str, work: Path) -> None:
+    """The Compose service of docs/test-server.md keeps its messages, and its console requires the printed token."""
+    page = (IMAGE.parents[1] / "docs/test-server.md").read_text()
+    service = yaml.safe_load(page.split("```yaml\n")[1].split("```")[0])["services"]["sqs"]
+    root, log = unpack_image(binary, work), work / "test-server.log"
+    for folder in ("dev", "etc/hikyaku"):
+        (root / folder).mkdir(parents=True, exist_ok=True)
+    run("mount", "--bind", "/dev", root / "dev")
+    (root / service["volumes"][0].split(":")[1].lstrip("/")).write_text("[orders]")
+    hikyaku = ["chroot", "--userspec=10001:10001", str(root), "/usr/bin/hikyaku"]
+    health_check = ["env", "-i", f"PATH={os.environ['PATH']}", *hikyaku, *service["healthcheck"]["test"][2:]]
+    # Published ports do not arrive on 127.0.0.1.
+    endpoint, admin = (f"http://127.0.0.2:{port.split(':')[2]}" for port in service["ports"])
+    tokens = set()
+    for bodies in (["first"], ["first", "second"]):
+        with running([*hikyaku, *service["command"].split()], log, {"PATH": os.environ["PATH"]}):
+            expect("the test server is healthy", lambda: "orders" in run(*health_check))
+            sqs(endpoint).send_message(QueueUrl="orders", MessageBody=bodies[-1])
+            assert "<html" in get(f"{admin}/console/")
+            peek = [binary, "peek", "orders", "-o", "json", "--admin", admin]
+            assert b"token" in subprocess.run(peek, capture_output=True, check=False).stderr
+            token = log.read_text().split("\nadmin token ")[1].split()[0]
+            tokens.add(token)
+            (work / "token").write_text(token)
+            messages = json.loads(run(*peek, "--token-file", work / "token"))
+            assert [message["Body"] for message in messages] == bodies
+    assert len(tokens) == 1
 
 
 def old_package(work: Path) -> Path:
@@ -143,7 +179,7 @@ def check_compose(binary: str, work: Path) -> None:
 
 def main(binary: str, check: str = "", work: str = "") -> None:
     """Runs each check in a child with new namespaces, on a temporary file system."""
-    checks = {"image": check_image, "debian": check_debian, "compose": check_compose}
+    checks = {"image": check_image, "test-server": check_test_server, "debian": check_debian, "compose": check_compose}
     if check:
         run("ip", "link", "set", "lo", "up")
         run("mount", "-t", "tmpfs", "tmpfs", work)

@@ -106,20 +106,22 @@ impl fmt::Display for AccountId {
     }
 }
 
-/// The regions that the ARNs in a request may have. A resource is the same in both.
+/// The regions that the ARNs in a request may have. A resource is the same in all of them.
 #[derive(Clone, Copy, Debug)]
 pub struct Regions<'a> {
     /// The region in the server's configuration.
     pub configured: &'a str,
     /// The region that the request is signed for.
     pub signed: Option<&'a str>,
+    /// Whether all others are accepted too, as by a server without access keys.
+    pub any: bool,
 }
 
 impl Regions<'_> {
     /// Whether a region is one of these.
     #[must_use]
     pub fn contains(&self, region: &str) -> bool {
-        region == self.configured || self.signed == Some(region)
+        self.any || region == self.configured || self.signed == Some(region)
     }
 }
 

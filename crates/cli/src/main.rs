@@ -4,6 +4,7 @@ mod commands;
 mod connection;
 mod definitions;
 mod flags;
+mod help;
 mod leading_flags;
 mod output;
 #[cfg(test)]
@@ -25,7 +26,7 @@ use std::process::ExitCode;
 #[global_allocator]
 static ALLOCATOR: MiMalloc = MiMalloc;
 
-/// A self-hosted, replicated queue service with the Amazon SQS and SNS APIs.
+/// A self-hosted, replicated message queue with the Amazon SQS, SNS and EventBridge APIs.
 #[derive(Debug, Parser)]
 #[command(version, arg_required_else_help = true)]
 struct Cli {
@@ -41,7 +42,7 @@ const EXIT_UNHEALTHY: u8 = 3;
 
 /// All commands with their flags. Those of the connection and the output may also stand before the command.
 fn command() -> clap::Command {
-    leading_flags::add(Cli::command())
+    help::group_commands(leading_flags::add(Cli::command()))
 }
 
 fn main() -> ExitCode {

@@ -16,18 +16,17 @@ const SHARED: [&str; 2] = ["Connection", "Output"];
 /// The heading of flags that are keys of the configuration.
 const KEYS: &str = "Configuration";
 
-/// The commands without commands below them, in order.
+/// The commands that run without a subcommand, in order.
 fn leaves<'a>(command: &'a Command, path: &str, found: &mut Vec<(String, &'a Command)>) {
     for below in command
         .get_subcommands()
         .filter(|it| it.get_name() != "help" && !it.is_hide_set())
     {
         let path = format!("{path} {}", below.get_name());
-        if below.has_subcommands() {
-            leaves(below, &path, found);
-        } else {
+        if !below.is_subcommand_required_set() {
             found.push((path.trim().to_owned(), below));
         }
+        leaves(below, &path, found);
     }
 }
 

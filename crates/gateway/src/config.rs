@@ -22,6 +22,9 @@ pub struct GatewayConfig {
     /// The organisation that all accounts belong to, for `aws:PrincipalOrgID` in policies. `None`: no condition on
     /// it can be met.
     pub organisation_id: Option<String>,
+    /// Whether a client's first use of a queue creates it. Only for servers that accept any credentials, because it
+    /// precedes authorisation.
+    pub creates_queues: bool,
     /// Limits for clients.
     pub limits: GatewayLimits,
     /// Whether `/metrics` is served on the client port.
@@ -110,6 +113,7 @@ impl Default for GatewayConfig {
             cors_origins: Vec::new(),
             region: "us-east-1".to_owned(),
             organisation_id: None,
+            creates_queues: false,
             limits: GatewayLimits::default(),
             serves_metrics: true,
             shown_queues: Vec::new(),

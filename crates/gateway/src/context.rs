@@ -57,6 +57,8 @@ pub(crate) struct RequestContext<'a, A, G> {
     pub(crate) base_url: &'a str,
     /// The regions that ARNs in the request may have; `None` accepts any.
     pub(crate) accepted_regions: Option<Regions<'a>>,
+    /// Whether a queue that the request names is created if it does not exist.
+    pub(crate) creates_queues: bool,
     /// The region of ARNs in the response.
     pub(crate) region: &'a str,
     /// Counters for messages and failed entries of batches.
@@ -94,6 +96,7 @@ impl<'a> RequestContext<'a, (), ()> {
             limiter: self.limiter,
             base_url: self.base_url,
             accepted_regions: self.accepted_regions,
+            creates_queues: self.creates_queues,
             region: self.region,
             metrics: self.metrics,
             tally: self.tally,

@@ -2,6 +2,7 @@
 
 mod operating;
 mod readiness;
+pub(crate) mod reset;
 mod routing;
 mod serving;
 mod tenant_tokens;
@@ -18,6 +19,7 @@ use hikyaku_records::Records;
 use rustls::ServerConfig;
 use tokio::sync::watch;
 
+use self::reset::ResetRequests;
 use crate::auth::authenticate::Access;
 use crate::config::GatewayConfig;
 use crate::limits::Limiter;
@@ -50,6 +52,10 @@ pub struct Gateway {
     tls: Option<Arc<ServerConfig>>,
     /// Whether load balancers are to send clients to other nodes. Requests are still answered.
     draining: AtomicBool,
+    /// Only a development server has it.
+    reset_requests: Option<ResetRequests>,
+    /// The number of connections that wait for a reset.
+    waiting_for_reset: watch::Sender<usize>,
 }
 
 impl Gateway {
@@ -75,6 +81,8 @@ impl Gateway {
             sources: RwLock::default(),
             tls: None,
             draining: AtomicBool::new(false),
+            reset_requests: None,
+            waiting_for_reset: watch::Sender::new(0),
         }
     }
 
@@ -160,6 +168,13 @@ impl Gateway {
     #[must_use]
     pub fn with_startup_gate(mut self, gate: StartupGate) -> Self {
         self.startup_gate = gate;
+        self
+    }
+
+    /// Lets any client request a reset, unless `requests` is `None`.
+    #[must_use]
+    pub fn with_reset_requests(mut self, requests: Option<ResetRequests>) -> Self {
+        self.reset_requests = requests;
         self
     }
 

@@ -30,9 +30,11 @@ mod startup_gate;
 mod trace;
 
 pub use self::http::listener::{Listener, TcpPort, bind_tcp, listen_tcp};
+pub use self::http::route::RESET_PATH;
 pub use auth::authenticate::Access;
 pub use config::{GatewayConfig, GatewayLimits, ShownQueue};
 pub use gateway::Gateway;
+pub use gateway::reset::ResetRequests;
 pub use metrics::MetricsSource;
 pub use services::sts::api::Action as StsAction;
 pub use startup_gate::StartupGate;

@@ -373,6 +373,7 @@ impl Pipeline<'_> {
         let regions = Regions {
             configured: &gateway.config.region,
             signed: caller.signed_region(self.head),
+            any: access.accepts_anyone(),
         };
         let signed_region = regions.signed.filter(|_| access.uses_signed_region());
         // A policy that denies a user agent must also see one that is not ASCII.
@@ -396,6 +397,7 @@ impl Pipeline<'_> {
             limiter: Some(&gateway.limiter),
             base_url: &self.base_url(),
             accepted_regions: Some(regions),
+            creates_queues: gateway.config.creates_queues,
             region: signed_region.unwrap_or(regions.configured),
             metrics: &gateway.metrics,
             tally,

@@ -8,6 +8,7 @@
 mod checks;
 pub mod config;
 mod credentials;
+mod dev_server;
 mod error;
 mod fault_layer;
 mod fault_signals;
@@ -33,8 +34,10 @@ pub use credentials::operator_token::TokenError;
 pub use credentials::sealing_keys::SealingError;
 pub use credentials::tls::{PairFiles, PeerFiles, TlsError};
 pub use credentials::transit::TransitError;
+pub use dev_server::DevHooks;
 pub use error::RunError;
 pub use fault_layer::read_faults_from_stdin;
+pub use hikyaku_gateway::RESET_PATH;
 pub use hikyaku_metadata::TenantId;
 pub use listeners::admin_socket::ServeOperators;
 pub use platform::{OperatingSystem, Platform, ServeClients};

@@ -10,7 +10,7 @@ use hikyaku_cluster::{
     ApplyObserver, CatalogueCopy, Clock, Entropy, IssuerClient, SystemClock, SystemEntropy,
 };
 use hikyaku_delivery::ports::Ports;
-use hikyaku_gateway::{Gateway, listen_tcp};
+use hikyaku_gateway::{Gateway, ResetRequests, TcpPort, listen_tcp};
 use hikyaku_raft::Net;
 use hikyaku_records::{Records, Resources};
 use hikyaku_storage::{CatalogueError, Disk, Log, RealDisk, Work};
@@ -29,6 +29,13 @@ use crate::{fault_layer, process_resources};
 /// Serves an open client port until the receiver is true.
 pub type ServeClients =
     Box<dyn FnOnce(Arc<Gateway>, watch::Receiver<bool>) -> BoxFuture<'static, ()> + Send>;
+
+pub(crate) fn serve_clients(port: TcpPort) -> io::Result<(SocketAddr, ServeClients)> {
+    Ok((
+        port.local_addr()?,
+        Box::new(|gateway, stop| gateway.serve_tcp(port, stop)),
+    ))
+}
 
 /// The machine of one process.
 pub trait Platform: Send + Sync + 'static {
@@ -52,12 +59,12 @@ pub trait Platform: Send + Sync + 'static {
 
     /// Opens the client port, and returns its bound address.
     fn open_client_port(&self, address: SocketAddr) -> io::Result<(SocketAddr, ServeClients)> {
-        let port = listen_tcp(address)?;
-        let address = port.local_addr().unwrap_or(address);
-        Ok((
-            address,
-            Box::new(|gateway, stop| gateway.serve_tcp(port, stop)),
-        ))
+        serve_clients(listen_tcp(address)?)
+    }
+
+    /// Takes clients' requests to replace the node with an empty one. `None` rejects them.
+    fn reset_requests(&self) -> Option<ResetRequests> {
+        None
     }
 
     /// Opens the admin port, if the configuration has one.

@@ -17,7 +17,7 @@ use crate::listeners::peers::PeerNetwork;
 use crate::platform::{OperatingSystem, Platform};
 use crate::saved_series::SavedSeries;
 use crate::shutdown::{Shutdown, StopReason, stop_requested};
-use crate::startup::{self, LocalTenant, StartupHook};
+use crate::startup::{LocalTenant, StartupHook};
 use crate::storage_metrics;
 use crate::traces::Exporter;
 use crate::volume::level_marker::LevelMarker;
@@ -135,14 +135,13 @@ async fn open_ports_and_run(
         gateway: clients.gateway.clone(),
         tenant: config.auth.default_tenant(),
     };
-    let setup = hook.map(|hook| hook(clients.address, tenant));
-    let startup = startup::complete(setup, clients.gateway.clone(), open_gate);
+    let startup = OptionFuture::from(hook.map(|hook| hook.start(tenant, open_gate)));
     // A failed setup stops the node gracefully, and a stop cancels the setup.
     let (report_failure, mut failure) = oneshot::channel();
     let stop_signal = async move {
         tokio::select! {
             () = stop_signal => {}
-            Err(error) = startup => drop(report_failure.send(error)),
+            Some(Err(error)) = startup => drop(report_failure.send(error)),
         }
     };
     let prepared = Prepared {

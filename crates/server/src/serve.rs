@@ -5,12 +5,12 @@
 //! with SIGHUP ignored, as `nohup` does.
 
 use crate::config::{Config, ConfigError, Limits, Loaded, Origin, TopicsConfig};
+use crate::dev_server::{self, DevHooks};
 use crate::error::RunError;
 use crate::fault_signals;
 use crate::open_files::{self, Descriptors};
 use crate::platform::{OperatingSystem, Platform};
 use crate::run::run_on;
-use crate::startup::StartupHook;
 use crate::telemetry;
 use std::num::NonZeroUsize;
 use std::sync::Arc;
@@ -60,11 +60,11 @@ pub fn serve(loaded: Loaded, on_hangup: OnHangup) -> Result<(), ServeError> {
     serve_with(loaded, on_hangup, None)
 }
 
-/// Like [`serve`], with a hook whose setup precedes all requests.
+/// Like [`serve`]; with `hooks`, as a development server.
 pub fn serve_with(
     mut loaded: Loaded,
     on_hangup: OnHangup,
-    hook: Option<StartupHook>,
+    hooks: Option<Arc<dyn DevHooks>>,
 ) -> Result<(), ServeError> {
     loaded.check_servable()?;
     telemetry::start(&loaded.config.log)?;
@@ -109,7 +109,11 @@ pub fn serve_with(
             // The task sends before it ends, so there is no error to handle.
             let _ = stopped.await;
         };
-        Ok(run_on(platform, loaded.config, shutdown, reloads, hook).await?)
+        let config = loaded.config;
+        Ok(match hooks {
+            Some(hooks) => dev_server::run(supervisor, config, shutdown, reloads, hooks).await,
+            None => run_on(platform, config, shutdown, reloads, None).await,
+        }?)
     })
 }
 

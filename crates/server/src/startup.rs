@@ -1,4 +1,4 @@
-//! Startup hooks of a development server: a callback when the ports are bound, and setup that precedes all requests.
+//! Startup hooks of a development server: setup that precedes all requests, and a callback once they are served.
 
 use crate::error::RunError;
 use futures_util::future::BoxFuture;
@@ -6,7 +6,6 @@ use hikyaku_gateway::Gateway;
 use hikyaku_metadata::TenantId;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 use std::error::Error;
-use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 use tokio::sync::watch;
@@ -20,9 +19,35 @@ const RETRIES: u32 = 5;
 /// The running setup of a server.
 pub type Setup = BoxFuture<'static, Result<(), Box<dyn Error + Send + Sync>>>;
 
-/// Called with the address of the client port once the ports are bound. The returned setup runs when the node is ready.
-/// Requests wait until it completes; if it fails, the server exits.
-pub type StartupHook = Box<dyn FnOnce(SocketAddr, LocalTenant) -> Setup + Send>;
+/// What a development server does while its node starts.
+pub struct StartupHook {
+    /// Called once the ports are open. The returned setup runs when the node is ready. Requests wait until it completes; if
+    /// it fails, the server exits.
+    pub(crate) setup: Box<dyn FnOnce(LocalTenant) -> Setup + Send>,
+    /// Called once requests are served.
+    pub(crate) ready: Box<dyn FnOnce() + Send>,
+}
+
+impl StartupHook {
+    /// Calls `setup`. The result runs it when the node is ready, and then opens the gate.
+    pub(crate) fn start(
+        self,
+        tenant: LocalTenant,
+        gate: watch::Sender<bool>,
+    ) -> impl Future<Output = Result<(), RunError>> {
+        let gateway = Arc::clone(&tenant.gateway);
+        let (setup, ready) = ((self.setup)(tenant), self.ready);
+        async move {
+            while !gateway.is_node_ready() {
+                tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            setup.await.map_err(RunError::Setup)?;
+            gate.send_replace(true);
+            ready();
+            Ok(())
+        }
+    }
+}
 
 /// In-process access to the queues of a tenant, without credentials or a port.
 pub struct LocalTenant {
@@ -51,21 +76,4 @@ impl LocalTenant {
             }
         }
     }
-}
-
-/// Runs the setup, if any, when the node is ready, and then opens the gate.
-pub(crate) async fn complete(
-    setup: Option<Setup>,
-    gateway: Arc<Gateway>,
-    gate: watch::Sender<bool>,
-) -> Result<(), RunError> {
-    let Some(setup) = setup else {
-        return Ok(());
-    };
-    while !gateway.is_node_ready() {
-        tokio::time::sleep(POLL_INTERVAL).await;
-    }
-    setup.await.map_err(RunError::Setup)?;
-    gate.send_replace(true);
-    Ok(())
 }

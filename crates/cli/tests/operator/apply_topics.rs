@@ -118,7 +118,9 @@ fn a_file_with_only_a_topic_is_rewritten_for_an_empty_tenant() {
         invalid.notes.contains("line 2: export:origin"),
         "{invalid:?}"
     );
-    assert!(apply(&server, file, &[]).shown.contains("created"));
+    let first = apply(&server, file, &[]);
+    assert!(first.shown.contains("created"));
+    assert!(first.notes.contains("whom they admit"), "{first:?}");
     assert!(export(&server).contains("arn:aws:sns:us-east-1:000000000000:events"));
     assert_eq!(apply(&server, file, &[]).notes, NO_CHANGES);
 }

@@ -199,20 +199,30 @@ fn there_is_no_greeting_when_a_port_is_taken() {
 }
 
 #[test]
-fn short_help_fits_a_screen_and_long_help_has_every_flag() {
+fn the_help_is_short_and_says_where_the_other_settings_are() {
     let short = shown(&["dev", "-h"], &[]);
     assert!(
-        short.lines().count() < 24 && short.lines().all(|it| it.len() <= 80),
+        short.lines().count() < 30 && short.lines().all(|line| line.len() <= 80),
         "{short}"
     );
     let long = shown(&["dev", "--help"], &[]);
+    assert!(
+        long.lines().count() < 70 && long.contains("`hikyaku server --help`"),
+        "{long}"
+    );
+    let others = shown(&["server", "--help"], &[]);
+    let mut arguments = vec!["dev".to_owned()];
     for key in hikyaku_server::config::KEYS {
         assert!(
-            long.contains(&format!("--{} ", key.flag())) && long.contains(&key.variable()),
+            others.contains(&format!("--{} ", key.flag())),
             "{}",
             key.name
         );
+        arguments.push(format!("--{}=x", key.flag()));
     }
+    // Flags are parsed in order, so an unknown one would fail first.
+    let arguments: Vec<&str> = arguments.iter().map(String::as_str).chain(["-h"]).collect();
+    assert_eq!(shown(&arguments, &[]), short);
 }
 
 #[test]

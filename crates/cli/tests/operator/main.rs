@@ -23,6 +23,7 @@ mod scripts;
 mod server;
 mod stop;
 mod tenancy;
+mod test_server;
 mod topics;
 
 use std::process::Command;

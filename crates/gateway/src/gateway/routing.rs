@@ -74,6 +74,7 @@ impl Gateway {
             Route::Ready => self.readiness(is_stopping()),
             Route::Metrics => self.metrics_response(),
             Route::Certificate(id) => Box::pin(self.certificate_response(&id)).await,
+            Route::Reset => Box::pin(self.reset_response(head, body, client)).await,
             Route::Health => {
                 // If the wait fails, the response gives the reason.
                 self.startup_gate.wait().await.ok();

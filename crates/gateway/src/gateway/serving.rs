@@ -61,7 +61,7 @@ impl Gateway {
     }
 
     /// Serves connections until `stop` becomes true; returns when requests under way are answered,
-    /// or have outlasted the drain timeout.
+    /// or have outlasted the drain timeout. Requests for a reset go on.
     #[allow(clippy::disallowed_methods, reason = "a panic closes one connection")]
     pub async fn serve(
         self: Arc<Self>,
@@ -74,13 +74,15 @@ impl Gateway {
         let mut is_stalled = false;
         loop {
             let accepted = tokio::select! {
-                accepted = listener.accept() => accepted,
+                // After a reset, the next gateway takes over the connections that wait to be accepted.
+                biased;
                 // An error means that the sender is gone, which is taken as a request to stop.
                 _ = stop.wait_for(|stop| *stop) => break,
                 Some(ended) = connections.join_next() => {
                     report(ended);
                     continue;
                 }
+                accepted = listener.accept() => accepted,
             };
             let admitted = accepted
                 .map(|(io, address)| (io, address, limits.admit(address, |it| self.weight_of(it))));
@@ -107,9 +109,14 @@ impl Gateway {
             }
         }
         drop(listener);
-        while let Some(ended) = connections.join_next().await {
-            report(ended);
+        let mut waiting_for_reset = self.waiting_for_reset.subscribe();
+        while connections.len() > *waiting_for_reset.borrow_and_update() {
+            tokio::select! {
+                Some(ended) = connections.join_next() => report(ended),
+                _ = waiting_for_reset.changed() => {}
+            }
         }
+        connections.detach_all();
     }
 
     /// Serves one connection until its client or a fault ends it, or `stop` becomes true and its

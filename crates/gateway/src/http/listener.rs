@@ -86,6 +86,12 @@ impl TcpPort {
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.0.local_addr()
     }
+
+    /// Another handle. The port stays open, and queues connections, while any handle exists.
+    pub fn try_clone(&self) -> io::Result<Self> {
+        let socket = SockRef::from(&self.0).try_clone()?;
+        TcpListener::from_std(socket.into()).map(Self)
+    }
 }
 
 impl Listener for TcpPort {

@@ -9,6 +9,9 @@ use http::request::Parts;
 use super::unsupported::UnsupportedApi;
 use crate::services::ActionId;
 
+/// A `POST` to this path resets a development server.
+pub const RESET_PATH: &str = "/_hikyaku/reset";
+
 /// What a request asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum Route {
@@ -20,6 +23,8 @@ pub(crate) enum Route {
     Health,
     /// `/metrics`.
     Metrics,
+    /// [`RESET_PATH`].
+    Reset,
     /// The signing certificate with this id.
     Certificate(String),
     /// An action in the JSON protocol.
@@ -73,6 +78,9 @@ impl Route {
                 }
                 _ => Self::Unknown,
             };
+        }
+        if request.method == Method::POST && request.uri.path() == RESET_PATH {
+            return Self::Reset;
         }
         let target = request.headers.get("x-amz-target");
         match target.map(|target| target.to_str()) {

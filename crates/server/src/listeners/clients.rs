@@ -74,7 +74,8 @@ impl ClientListener {
             gateway_config(config, platform.delivery_ports()),
             access,
         )
-        .with_startup_gate(gate);
+        .with_startup_gate(gate)
+        .with_reset_requests(platform.reset_requests());
         if let Some(tls) = tls {
             let metrics = tls.certificate.metrics();
             gateway = gateway.with_tls(tls.port);
@@ -123,6 +124,7 @@ fn gateway_config(config: &Config, ports: Ports) -> GatewayConfig {
         cors_origins: config.cors_origins.iter().map(|it| it.0.clone()).collect(),
         region: config.region.clone(),
         organisation_id: config.auth.organisation_id.clone(),
+        creates_queues: config.auth.creates_queues && config.auth.accept_any_credentials,
         serves_metrics: config.metrics.on_client_port,
         shown_queues: config.metrics.queues.clone(),
         traced_ratio: (config.traces.endpoint.as_ref()).map(|_| config.traces.sample_ratio.0),

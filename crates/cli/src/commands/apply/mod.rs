@@ -84,6 +84,11 @@ impl Apply {
         let changes: Vec<_> = created.iter().chain(&plan.diff.changes).cloned().collect();
         let table = table(&changes);
         report_kept(&plan);
+        if file.origin.is_some() && changes.iter().any(|change| change.what == "Policy") {
+            note(
+                "warning: exported policies still name the same users, roles and other accounts; check whom they admit here",
+            );
+        }
         let needs_confirmation = !self.yes && !deletions(&plan).is_empty();
         if !self.dry_run {
             if needs_confirmation {

@@ -42,6 +42,10 @@ impl Service for Sqs {
         request: &Self::Request<'a>,
         call: &Call<'a>,
     ) -> Result<Option<GrantedQueue>, SqsError> {
+        if call.creates_queues {
+            // Boxed, so that the requests of other servers take no memory for it.
+            Box::pin(actions::create_queue::on_first_use(request, call)).await?;
+        }
         authorise::authorise(request, call).await
     }
 

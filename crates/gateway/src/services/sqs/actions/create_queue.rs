@@ -8,9 +8,14 @@ use std::sync::Arc;
 use hikyaku_aws::sigv4::refusal::Refusal;
 use hikyaku_cluster::ControlError;
 use hikyaku_metadata::{self as metadata, CreateQueueError, QueueRecord};
+use hikyaku_sqs::action::Action;
 use hikyaku_sqs::actions::create_queue::{CreateQueue, CreateQueueResponse};
-use hikyaku_sqs::error::SqsError;
-use hikyaku_sqs::queue_attributes::option_tags;
+use hikyaku_sqs::error::{ErrorCode, SqsError};
+use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
+use hikyaku_sqs::queue_attributes::{QueueAttributes, option_tags};
+use hikyaku_sqs::queue_url::QueueRef;
+use hikyaku_sqs::request::{Request, Target};
+use hikyaku_sqs::tags::Tags;
 
 use crate::limits::quotas;
 use crate::services::sqs::actions::{attributes, dead_letter_target, queue_policy};
@@ -32,6 +37,37 @@ pub(super) async fn run(request: CreateQueue, call: &Call<'_>) -> Result<Vec<u8>
     }
     let queue_url = call.queue_url(&request.name);
     Ok(call.answer(&CreateQueueResponse { queue_url }))
+}
+
+/// Creates the queue that a request is about to use, with default attributes, if it is the caller's and does not exist.
+pub(crate) async fn on_first_use(request: &Request<'_>, call: &Call<'_>) -> Result<(), SqsError> {
+    let Target::Queue(QueueRef { account, name }) = request.target() else {
+        return Ok(());
+    };
+    let is_own = account
+        .as_ref()
+        .is_none_or(|account| *account == call.tenant.account);
+    let exists = call
+        .node
+        .catalogue()
+        .find(call.tenant.id, name.as_str())
+        .is_some();
+    if exists || !is_own || call.action == Action::DeleteQueue {
+        return Ok(());
+    }
+    let fifo = name.is_fifo().then_some(("FifoQueue", "true"));
+    let asked = AttributeChanges::parse(fifo)?;
+    let request = CreateQueue {
+        name: name.clone(),
+        attributes: QueueAttributes::create(name, &asked)?,
+        tags: Tags::default(),
+        asked,
+    };
+    match create(&request, call).await {
+        // During the cooldown, the request fails as it does for any deleted queue.
+        Err(error) if error.code == ErrorCode::QueueDeletedRecently => Ok(()),
+        created => created,
+    }
 }
 
 async fn read(

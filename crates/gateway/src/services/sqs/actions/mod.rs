@@ -4,6 +4,7 @@
 //! its effect.
 
 pub(crate) mod attributes;
+pub(super) mod create_queue;
 mod dead_letter_target;
 mod queue_options;
 mod queue_policy;
@@ -14,7 +15,6 @@ mod batch_weight;
 mod cancel_message_move_task;
 mod change_message_visibility;
 mod change_message_visibility_batch;
-mod create_queue;
 mod delete_message;
 mod delete_message_batch;
 mod delete_queue;
