@@ -260,7 +260,7 @@ export async function setPaused(tenant, queue, isPaused, group) {
       element(
         "p",
         {},
-        "No messages are delivered until you resume it. Sends are still accepted, and messages in flight can still be deleted.",
+        "No messages are delivered until you resume it, but they still expire. Sends are still accepted, and messages in flight can still be deleted.",
       ),
     ],
     action: "Pause",

@@ -130,7 +130,7 @@ export async function purgeQueue(tenant, queue, messages) {
         {},
         "This deletes ",
         element("strong", {}, counted(messages, "message")),
-        ", including those in flight. It cannot be undone.",
+        ", including those in flight, and any history. It cannot be undone.",
       ),
     ],
     action: `Delete ${counted(messages, "message")}`,

@@ -151,9 +151,14 @@ fn values_that_read_back_differently_are_applied_once() {
         !format!("{first:?}{exported}").contains("private"),
         "{first:?}{exported}"
     );
-    for (text, flags) in [(&file, &[][..]), (&file, PRUNE_ALL), (&exported, PRUNE_ALL)] {
+    let uncompared = "no changes, but the passwords of existing subscriptions are neither compared nor updated\n";
+    for (text, flags, notes) in [
+        (&file, &[][..], uncompared),
+        (&file, PRUNE_ALL, uncompared),
+        (&exported, PRUNE_ALL, NO_CHANGES),
+    ] {
         let again = apply(&server, text, flags);
-        assert_eq!((&*again.shown, &*again.notes), ("", NO_CHANGES), "{text}");
+        assert_eq!((&*again.shown, &*again.notes), ("", notes), "{text}");
     }
     let elsewhere = try_apply(&server, &exported, &["--tenant", "222222222222"]);
     assert!(

@@ -264,6 +264,12 @@ fn changes_that_delete_messages_come_with_a_warning() {
 
     let raised = server.run("queue set jobs Hikyaku.HistorySeconds=600");
     assert!(raised.code == 0 && raised.notes.is_empty(), "{raised:?}");
+    let paused = server.run("queue pause jobs");
+    assert!(paused.notes.contains("messages still expire"), "{paused:?}");
+    server.fails("queue purge jobs", "and any history");
+    server.ok("queue purge jobs --yes");
+    let purged = "a purge deleted the history";
+    server.0.process.wait_for_line(purged).unwrap();
     let lowered = server.run("queue set jobs Hikyaku.HistorySeconds= MessageRetentionPeriod=60");
     for change in ["HistorySeconds from 600 s to 0 s", "from 345600 s to 60 s"] {
         assert!(lowered.notes.contains(change), "{lowered:?}");

@@ -36,6 +36,8 @@ pub struct Diff {
     pub warnings: Vec<String>,
     /// Whether an endpoint has denied listing what may use the queues and topics to delete.
     pub has_unknown_references: bool,
+    /// Whether the file has a password for an existing subscription. Servers mask theirs, so it may differ.
+    pub has_uncompared_password: bool,
     pub problems: Vec<Problem>,
     /// The changes that name a new destination, which has to exist.
     pub required: Vec<Change>,

@@ -104,12 +104,17 @@ impl Apply {
         let output = &self.args.connection.output;
         if changes.is_empty() && plan.diff.omitted.is_empty() {
             note(match file.topics.is_empty() {
+                _ if plan.diff.has_uncompared_password => {
+                    "no changes, but the passwords of existing subscriptions are neither compared nor updated"
+                }
                 _ if !(file.buses.is_empty() && file.schedules.is_empty()) => {
                     "no changes: everything matches the file"
                 }
                 true => "no changes: the queues match the file",
                 false => "no changes: the queues and topics match the file",
             });
+        } else if plan.diff.has_uncompared_password {
+            note("the passwords of existing subscriptions are neither compared nor updated");
         }
         if changes.is_empty() && output.is_text() {
             return Ok(());

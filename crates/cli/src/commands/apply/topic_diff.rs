@@ -5,7 +5,7 @@ use crate::definitions::file_entry::{DEAD_LETTER_QUEUE, Problem, Strings};
 use crate::definitions::place::Place;
 use crate::definitions::subscriber::{
     DELETED, REDRIVE_POLICY, full_attributes, full_endpoint, is_masked, is_queue_name, is_redacted,
-    short_attributes, short_endpoint, subscriptions_of, used_queues,
+    masked, short_attributes, short_endpoint, subscriptions_of, used_queues,
 };
 use crate::definitions::topic_rules::{THROUGHPUT_SCOPE, updated_subscription, updated_topic};
 use crate::definitions::tree::Definition;
@@ -99,6 +99,7 @@ fn compare_subscription(
             "an export has no secrets: replace **** by the password or path",
         ));
     }
+    diff.has_uncompared_password |= existing.is_some() && masked(endpoint) != *endpoint;
     let mut shown = topic.subscriptions.iter();
     if existing.is_none()
         && endpoint.contains("://")

@@ -31,6 +31,9 @@ use std::time::Duration;
 /// The pause between two looks at a redrive.
 const REDRIVE_PAUSE: Duration = Duration::from_secs(1);
 
+const PAUSED: &str =
+    "paused; messages still expire, so raise MessageRetentionPeriod for a long pause";
+
 #[derive(Debug, Subcommand)]
 pub enum Command {
     /// List queues with their message counts.
@@ -80,7 +83,7 @@ pub enum Command {
     Resume(Pause),
     /// List FIFO message groups that are paused or blocked by a message in flight or in backoff, and their consumers.
     Blocked(Blocked),
-    /// Delete all messages in a queue.
+    /// Delete all messages in a queue, and its history.
     Purge(Sure),
     /// Delete a queue and its messages.
     Delete(Sure),
@@ -155,7 +158,7 @@ impl Command {
             Self::Show { one, groups } => block_on(show_one(args, &one.queue, groups)),
             Self::Create { one, attributes } => block_on(create(args, &one.queue, attributes)),
             Self::Set { one, attributes } => block_on(set(args, &one.queue, attributes)),
-            Self::Pause(pause) => pause.run(args, PauseQueue),
+            Self::Pause(pause) => pause.run(args, PauseQueue).inspect(|()| note(PAUSED)),
             Self::Resume(pause) => pause.run(args, ResumeQueue),
             Self::Blocked(blocked) => block_on(blocked.run(args)),
             Self::Purge(sure) => block_on(end(args, sure, "PurgeQueue")),
@@ -386,7 +389,9 @@ async fn loss_warnings(queues: &mut TenantQueues, queue: &str, wanted: &Strings)
 async fn end(args: &TenantArgs, sure: Sure, action: &str) -> anyhow::Result<()> {
     let queue = &sure.one.queue;
     if !sure.yes {
-        bail!("this permanently deletes all messages in queue {queue:?}: pass --yes to confirm");
+        bail!(
+            "this permanently deletes all messages in queue {queue:?}, and any history: pass --yes to confirm"
+        );
     }
     let input = json!({ "QueueUrl": queue });
     let mut queues = TenantQueues::open(args).await?;

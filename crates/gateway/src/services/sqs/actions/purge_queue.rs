@@ -14,7 +14,16 @@ pub(super) async fn run(request: PurgeQueue<'_>, call: &Call<'_>) -> Result<Vec<
         return Err(errors::of_call(CallError::Restoring));
     }
     match call.node.purge_queue(queue.descriptor.id).await {
-        Ok(()) => Ok(NO_OUTPUT),
+        Ok(()) => {
+            if queue.options().history_seconds.is_some() {
+                tracing::warn!(
+                    tenant = %queue.tenant,
+                    queue = queue.name.as_str(),
+                    "a purge deleted the history of a queue"
+                );
+            }
+            Ok(NO_OUTPUT)
+        }
         Err(ControlError::Refused(PurgeQueueError::NoSuchQueue(_))) => {
             Err(SqsError::queue_does_not_exist())
         }
