@@ -188,22 +188,27 @@ def check_endpoints() -> None:
 
 
 def check_warnings(directory: Path) -> None:
-    """The notes warn of values that can lose data or reveal a password, and only of those."""
+    """The notes warn of values that can lose data or grant access, and only of those."""
     chart = shutil.copytree(CHART, directory / "notes")
     # `helm template` omits the notes, so they are rendered as an object.
     (chart / "templates/NOTES.txt").rename(chart / "notes.txt")
     (chart / "templates/notes.yaml").write_text('kind: Notes\ntext: {{ tpl (.Files.Get "notes.txt") . | toJson }}\n')
 
     def notes(values: Object) -> str:
-        return str(render("queues", chart, "--show-only=templates/notes.yaml", values=values)[0]["text"])
+        return str(render("queues", chart, "--is-upgrade", "--show-only=templates/notes.yaml", values=values)[0]["text"])
 
     def webhook(url: str) -> Object:
         return {"topics": {"events": {"subscriptions": {url: {}}}}}
 
     backup = {"enabled": True, "volumeClaim": "backups", "sealingKeyChecksum": "0" * 64}
-    safe = notes({"auth": {"sealingKeySecret": "own"}} | webhook("https://example.com/a@b"))
+    own_key: Object = {"auth": {"sealingKeySecret": "own"}, "networkPolicy": {"enabled": False}}
+    safe = notes(own_key | webhook("https://example.com/a@b"))
+    assert "authenticates a cluster member" in safe
     for warning, values in (
         ("cannot be decrypted", {}),
+        ("hikyaku/isolated", {}),
+        ("sign for any host", {"tls": {"clients": {"enabled": True}}}),
+        ("brings it back", {"tls": {"peersSecret": "own"}}),
         ("deletes the backups", {"backup": backup}),
         ("contains credentials", webhook("https://user:password@example.com/")),
     ):

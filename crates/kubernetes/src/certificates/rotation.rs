@@ -111,6 +111,13 @@ impl PeerRotation {
         if !step.waits || (age >= PROPAGATION && self.is_loaded(release, &active, age).await?) {
             self.write(release, &secret, &step.bundle, step.phase)
                 .await?;
+            if step.phase == SWITCHING && stays_valid(&active, &source, &names, UnixTime::now()) {
+                release.log(&format!(
+                    "warning: the previous peer certificate stays valid; if its key has leaked, issue the new one from \
+                     another CA, and remove the old CA from ca.crt of the Secret {}",
+                    self.source
+                ));
+            }
         } else if let Some(COMPLETE | BLOCKED) = secret["metadata"]["annotations"][PHASE].as_str() {
             // The steps so far had nothing to change, but the rotation is under way.
             let phase = if step.phase == SWITCHING {
@@ -248,6 +255,11 @@ impl PeerRotation {
         ));
         Ok(())
     }
+}
+
+/// Whether pods still accept the certificate of `active` after a rotation to `source`.
+pub fn stays_valid(active: &Bundle, source: &Bundle, names: &[String], now: UnixTime) -> bool {
+    source.presenting(active).verify(names, now).is_ok()
 }
 
 /// The step from `active` towards `source`; `None` if they are equal.

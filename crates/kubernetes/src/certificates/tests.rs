@@ -3,7 +3,7 @@
 use super::bundle::Bundle;
 use super::names::{missing, reissue};
 use super::renewal::{Step, due_step};
-use super::rotation::next_step;
+use super::rotation::{next_step, stays_valid};
 use crate::generate::{Content, Data};
 use crate::secrets::decode;
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
@@ -93,6 +93,14 @@ fn pods_accept_each_other_however_the_source_changes_during_a_rotation() {
             );
         }
     }
+}
+
+#[test]
+fn a_replaced_certificate_stays_valid_while_the_source_has_its_ca() {
+    let (old, new) = (generated(), generated());
+    let now = at(first_second(&new));
+    assert!(!stays_valid(&old, &new, &names(), now));
+    assert!(stays_valid(&old, &new.trusting(&old), &names(), now));
 }
 
 #[test]

@@ -538,7 +538,8 @@ async fn restart(
         group = core.id,
         starts_from = kept,
         may_be_missing = confirmed.saturating_sub(kept),
-        "a majority of replicas is stale: the group resumes from the most complete one, and later entries are lost"
+        "a majority of replicas is stale: the group resumes from the most complete one, and later entries are lost; \
+         restart consumers, because an old receipt handle could delete a different message"
     );
     match from {
         Some(from) if here.last < Some(from) => {

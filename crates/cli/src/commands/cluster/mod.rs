@@ -92,6 +92,11 @@ async fn status(args: &ConnectionArgs) -> anyhow::Result<()> {
     let problems = problems(&survey);
     let json = || json!(status::json::cluster(&survey, &problems));
     args.output.print(&page(&survey, &problems), json)?;
+    if is_needlessly_unreplicated(&survey) {
+        note(
+            "warning: the replication factor is 1, so losing a volume loses messages; run `hikyaku cluster replication 3`",
+        );
+    }
     match problems.len() {
         0 => Ok(()),
         1 => Err(Error::new(Unhealthy(
@@ -101,6 +106,13 @@ async fn status(args: &ConnectionArgs) -> anyhow::Result<()> {
             "the cluster is unhealthy: {several} problems"
         )))),
     }
+}
+
+/// Whether each message has one replica although there are nodes for three, as after a scale-in and a scale-out.
+fn is_needlessly_unreplicated(survey: &wire::Survey) -> bool {
+    let nodes = survey.nodes.iter();
+    let storage_nodes = nodes.filter(|node| node.storage && is_member(node));
+    survey.replication == 1 && storage_nodes.count() >= 3
 }
 
 async fn accept_time(args: &ConnectionArgs) -> anyhow::Result<()> {
@@ -138,6 +150,11 @@ async fn replication(args: &ConnectionArgs, replicas: u32) -> anyhow::Result<()>
         .await?
         .set_replication(replicas)
         .await?;
+    if replicas == 1 {
+        note(
+            "warning: losing a volume now loses messages, and the factor stays 1 when nodes are added",
+        );
+    }
     let wanted = format!("replication factor set to {replicas}");
     let page = Table::value("REPLICATION", &wanted);
     args.output
@@ -242,6 +259,16 @@ mod tests {
     use super::sample::healthy;
     use super::*;
     use clap::builder::styling::Style;
+
+    #[test]
+    fn a_single_replica_is_reported_once_there_are_nodes_for_three() {
+        let mut survey = healthy();
+        assert!(!is_needlessly_unreplicated(&survey));
+        survey.replication = 1;
+        assert!(is_needlessly_unreplicated(&survey));
+        survey.nodes[2].state = NodeState::Decommissioned.into();
+        assert!(!is_needlessly_unreplicated(&survey));
+    }
 
     #[test]
     fn the_page_counts_nodes_by_state_and_describes_each() {

@@ -95,7 +95,8 @@ fn rollback_text(rollback: &wire::Rollback) -> String {
     };
     let mut text = format!(
         "Changes to queues, tenants and access keys after {since} may be undone.\n\
-         After the recovery, repeat them, and check `hikyaku key list` for revoked keys that are enabled again.\n"
+         After the recovery, repeat them, and check `hikyaku key list` for revoked keys that are enabled again.\n\
+         If the audit log began after that time, it may become unreadable.\n"
     );
     if rollback.later_queues > 0 {
         let queues = rollback.later_queues;
@@ -173,6 +174,7 @@ mod tests {
             "HIKYA",
             "enabled",
             "and 2 more",
+            "audit log",
             "At least 3 queues",
         ] {
             assert!(text.contains(part), "{text}");
