@@ -2,6 +2,7 @@
 
 mod contents;
 mod corruption;
+mod debounced;
 mod deleted_queues;
 mod dry_run;
 mod fidelity;

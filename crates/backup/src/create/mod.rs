@@ -66,6 +66,8 @@ struct Run<'a, 'b, 'c, C> {
     manifest: Manifest,
     started: Instant,
     counts: Counts,
+    /// The messages of debouncing queues whose bodies were gone.
+    missing_debounced: usize,
     /// The snapshots of the first stage that have outbox items.
     outboxes: Vec<(Partition, StoredBodies)>,
     /// For each outbox, by destination and source: the highest number that its queue had taken when it was copied.
@@ -144,6 +146,7 @@ pub async fn create(
             started,
             catalogue,
             counts: Counts::new(),
+            missing_debounced: 0,
             outboxes: Vec::new(),
             marks: BTreeMap::new(),
             last_numbers: BTreeMap::new(),
@@ -190,6 +193,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         self.manifest.contents.corrupted = 0;
         self.writer.packs.clear();
         self.counts.clear();
+        self.missing_debounced = 0;
         self.outboxes.clear();
         self.marks.clear();
     }
@@ -319,6 +323,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         let bodies = self
             .store_bodies(&state, all.map(|it| it.name).collect())
             .await?;
+        self.missing_debounced += self.count_missing_debounced(&state, &bodies);
 
         let history = queues.iter().flat_map(|it| messages::history(&state, *it));
         self.list(SectionKind::History, partition, history, &bodies)
@@ -326,6 +331,24 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         let waiting = queues.iter().flat_map(|it| messages::waiting(&state, *it));
         self.list(SectionKind::Messages, partition, waiting, &bodies)
             .await
+    }
+
+    /// A debounced message that is replaced after the snapshot has lost its body, and the snapshot lacks its replacement.
+    fn count_missing_debounced(&self, state: &Partition, bodies: &StoredBodies) -> usize {
+        let debouncing: BTreeSet<QueueId> = self
+            .catalogue
+            .records
+            .queues
+            .values()
+            .filter(|record| record.options().debounce.is_some())
+            .map(|record| record.descriptor.id)
+            .collect();
+        state
+            .queues()
+            .filter(|queue| debouncing.contains(queue))
+            .flat_map(|queue| messages::waiting(state, queue))
+            .filter(|message| bodies.find(message.name).is_none())
+            .count()
     }
 
     /// Lists the outbox items that their queues had not taken when they were copied. Returns warnings.
@@ -387,6 +410,12 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             warnings.push(format!(
                 "left out, because their restore is unfinished: {}",
                 some_of(&omitted)
+            ));
+        }
+        if self.missing_debounced > 0 {
+            warnings.push(format!(
+                "debounced messages that were consumed or replaced meanwhile, and are left out with any replacements: {}",
+                self.missing_debounced
             ));
         }
         let records: Vec<_> = last.records.all().iter().map(catalogue::saved).collect();
