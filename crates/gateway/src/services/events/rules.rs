@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use hikyaku_aws::arn::Arn;
 use hikyaku_aws::page::Page;
 use hikyaku_cluster::ControlError;
 use hikyaku_delivery::target_inputs;
@@ -210,14 +211,15 @@ pub(super) fn names_by_target(
         .flat_map(|rule| rule.targets.values())
         .map(String::len)
         .sum();
+    let ignores_region = call.access.accepts_anyone();
     let matching = rules.iter().filter(|rule| {
         let mut targets = rule
             .targets
             .values()
             .filter_map(|stored| StoredTarget::decode(stored));
-        let home = home_region(rule);
         targets.any(|stored| {
-            stored.target.arn == arn || call.in_shown_region(&stored.target.arn, &home) == arn
+            stored.target.arn == arn
+                || (ignores_region && is_same_resource(&stored.target.arn, arn))
         })
     });
     let names = matching.map(|rule| rule.key.name.clone());
@@ -226,6 +228,17 @@ pub(super) fn names_by_target(
         rule_names,
         next_token,
     })
+}
+
+/// Whether two ARNs differ at most in their regions.
+fn is_same_resource(one: &str, other: &str) -> bool {
+    match (Arn::parse(one), Arn::parse(other)) {
+        (Some(one), Some(other)) => {
+            (one.service, one.account, one.resource)
+                == (other.service, other.account, other.resource)
+        }
+        _ => false,
+    }
 }
 
 pub(super) async fn targets(call: &Call<'_>, page: &Page) -> Result<Targets, EventsError> {
@@ -266,4 +279,22 @@ fn arn_of(call: &Call<'_>, rule: &str) -> String {
         &call.resources().bus_name,
         rule,
     )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::is_same_resource;
+
+    #[test]
+    fn a_target_is_the_same_in_every_region() {
+        let queue = "arn:aws:sqs:elasticmq:000000000000:jobs";
+        for (other, is_same) in [
+            ("arn:aws:sqs:us-east-1:000000000000:jobs", true),
+            ("arn:aws:sns:elasticmq:000000000000:jobs", false),
+            ("arn:aws:sqs:elasticmq:111111111111:jobs", false),
+            ("jobs", false),
+        ] {
+            assert_eq!(is_same_resource(queue, other), is_same, "{other}");
+        }
+    }
 }
