@@ -12,6 +12,9 @@ use crate::quartz;
 
 pub(crate) const MINUTE_MS: u64 = 60_000;
 
+/// So many clock changes are searched for an omitted tick: usually those of four years.
+const CLOCK_CHANGES: usize = 8;
+
 /// `at(…)`, `rate(…)` or `cron(…)`.
 #[derive(Clone, Debug)]
 pub struct Expression {
@@ -139,6 +142,32 @@ impl Expression {
                 .as_millisecond() as u64,
         };
         (tick_ms > after_ms && timestamp(tick_ms).is_some()).then_some(tick_ms)
+    }
+
+    /// The first local time of a `cron` that a clock change in this period omits, unless a tick takes its place, as an
+    /// hourly one does.
+    pub(crate) fn first_omitted(&self, after_ms: u64, end_ms: u64, zone: &Zone) -> Option<String> {
+        let Kind::Cron(cron) = &self.kind else {
+            return None;
+        };
+        let second = SignedDuration::from_secs(1);
+        let first_from = |time: DateTime| cron.next_after(time.saturating_sub(second));
+        let end = timestamp(end_ms).unwrap_or(Timestamp::MAX);
+        zone.0
+            .following(timestamp(after_ms)?)
+            .take(CLOCK_CHANGES)
+            .map(|change| change.timestamp())
+            .take_while(|change| *change < end)
+            .find_map(|change| {
+                let gap_start = zone
+                    .0
+                    .to_offset(change.checked_sub(second).ok()?)
+                    .to_datetime(change);
+                let gap_end = zone.0.to_datetime(change);
+                let omitted = first_from(gap_start).filter(|time| *time < gap_end)?;
+                let moved = omitted.saturating_add(gap_end.duration_since(gap_start));
+                (first_from(moved) != Some(moved)).then(|| omitted.to_string())
+            })
     }
 }
 

@@ -97,6 +97,13 @@ impl Timetable {
             .filter(|tick| tick.tick_ms == tick_ms)
     }
 
+    /// A local time in the next years at which it does not fire, because a clock change omits that time.
+    #[must_use]
+    pub fn first_omitted(&self, now_ms: u64) -> Option<String> {
+        self.expression
+            .first_omitted(now_ms.max(self.start_ms), self.end_ms, &self.zone)
+    }
+
     fn time_after(&self, after_ms: u64, start_ms: u64) -> Option<u64> {
         let after_ms = after_ms.max(start_ms.saturating_sub(1));
         self.expression

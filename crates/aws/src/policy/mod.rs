@@ -17,6 +17,7 @@ mod edit;
 mod fault;
 mod key;
 mod limits;
+mod mismatches;
 mod moment;
 mod pattern;
 mod principal;

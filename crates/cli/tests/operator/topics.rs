@@ -218,6 +218,52 @@ fn a_message_that_is_skipped_for_a_small_storage_limit_is_logged() {
 }
 
 #[test]
+fn the_log_warns_of_attributes_that_do_not_protect_and_of_omitted_ticks() {
+    let keys = "000000000000:HIKYTESTS:a-secret-of-the-tests-that-is-long-enough";
+    let mut server = Server::start(&[
+        "--auth-accept-any-credentials",
+        "false",
+        "--auth-keys",
+        keys,
+    ]);
+    line(&server, "queue create jobs");
+    for (command, action, resource) in [
+        (
+            "queue set jobs",
+            "sqs:SendMessage",
+            "arn:aws:sqs:eu-west-1:000000000000:jobs",
+        ),
+        (
+            "topic create events",
+            "sns:Publish",
+            "arn:aws:sns:us-east-1:000000000000:evnets",
+        ),
+    ] {
+        let deny =
+            json!({ "Effect": "Deny", "Principal": "*", "Action": action, "Resource": resource });
+        let policy = json!({ "Statement": [deny] });
+        line(
+            &server,
+            &format!("{command} KmsMasterKeyId=alias/jobs Policy={policy}"),
+        );
+        for warning in ["SSE attributes encrypt nothing", "a Deny in the policy"] {
+            server.process.wait_for_line(warning).unwrap();
+        }
+    }
+
+    let (cron, zone) = (
+        "cron(30 2 * * ? *)",
+        "ScheduleExpressionTimezone=Europe/Stockholm",
+    );
+    let created = run(
+        &["schedule", "create", "night", cron, "jobs", zone],
+        &[("HIKYAKU_ADMIN_ADDRESS", &server.operators)],
+    );
+    assert_eq!(created.code, 0, "{created:?}");
+    server.process.wait_for_line("will skip a tick").unwrap();
+}
+
+#[test]
 fn a_fifo_topic_takes_standard_input_and_deduplicates() {
     let server = Server::start(&[]);
     line(&server, "queue create steps.fifo");
@@ -241,7 +287,7 @@ fn a_fifo_topic_takes_standard_input_and_deduplicates() {
 
 #[test]
 fn output_has_no_control_characters_and_the_audit_log_no_secrets() {
-    let server = Server::start(&[]);
+    let mut server = Server::start(&[]);
     let url = format!("https://me:private@{}/hook", free_address());
     line(&server, "topic create events DisplayName=a\u{202e}b");
     let subscribed = try_line(
@@ -252,6 +298,8 @@ fn output_has_no_control_characters_and_the_audit_log_no_secrets() {
         subscribed.notes.contains("until it confirms"),
         "{subscribed:?}"
     );
+    let warning = "URL is stored unencrypted";
+    server.process.wait_for_line(warning).unwrap();
     line(
         &server,
         "publish events private --subject private -a private=private",
@@ -318,6 +366,13 @@ fn show_and_the_log_explain_a_failed_replay() {
         .process
         .wait_for_line("dropped undeliverable messages")
         .unwrap();
+
+    let ending = policy.replace('}', r#","EndingPoint":"2020-01-02T00:00:00Z"}"#);
+    line(
+        &server,
+        &format!("topic set log.fifo --subscription gone.fifo {ending}"),
+    );
+    server.process.wait_for_line("has an EndingPoint").unwrap();
 
     line(&server, "topic set log.fifo ArchivePolicy={}");
     server

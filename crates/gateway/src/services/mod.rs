@@ -4,6 +4,7 @@
 
 mod destinations;
 pub(crate) mod events;
+mod protections;
 pub(crate) mod scheduler;
 pub(crate) mod sns;
 pub(crate) mod sqs;

@@ -90,10 +90,8 @@ pub(super) async fn run(
                 }
             }
         }
-        let (first, definition) = (
-            first_tick(&schedule.timetable(arn)?, previous, now_ms),
-            schedule.encode(),
-        );
+        let timetable = schedule.timetable(arn)?;
+        let (first, definition) = (first_tick(&timetable, previous, now_ms), schedule.encode());
         let put = PutTimer {
             key: arn.name.clone(),
             condition,
@@ -111,7 +109,10 @@ pub(super) async fn run(
             .put_timer(&group, put, definition.into())
             .await;
         match stored.map_err(of_call)? {
-            Ok(()) => return Ok(written),
+            Ok(()) => {
+                warn_if_tick_is_omitted(call, arn, &timetable, now_ms);
+                return Ok(written);
+            }
             Err(TimerError::Exists) => return Err(exists(&arn.name)),
             Err(TimerError::NotFound | TimerError::Changed | TimerError::TooMany) => {}
         }
@@ -170,6 +171,14 @@ fn check_own_topic(
         tracing::warn!(schedule = %arn, topic = sample.destination_arn, "the archive of a topic does not get the ticks of schedules");
     }
     Ok(())
+}
+
+fn warn_if_tick_is_omitted(call: &Call<'_>, arn: &ScheduleArn, timetable: &Timetable, now_ms: u64) {
+    if let Some(local_time) = timetable.first_omitted(now_ms)
+        && call.delivery.log_limit.allows(call.tenant.id)
+    {
+        tracing::warn!(schedule = %arn, %local_time, "a schedule will skip a tick, because a clock change omits its time");
+    }
 }
 
 fn invalid_input(cause: &str) -> SchedulerError {

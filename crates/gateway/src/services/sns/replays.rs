@@ -39,6 +39,10 @@ pub(super) fn order(
                 "ReplayPolicy: StartingPoint and EndingPoint must not be in the future",
             ));
         }
+        let topic = call.topic()?;
+        if until_ms.is_some() && call.delivery.log_limit.allows(call.tenant.id) {
+            tracing::warn!(tenant = %call.tenant.id, topic = topic.own_name(), "a subscription gets no new messages while its ReplayPolicy has an EndingPoint");
+        }
     }
     record.set_replay(attributes, period, now_ms);
     Ok(())

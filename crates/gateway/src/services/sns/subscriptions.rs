@@ -49,6 +49,10 @@ pub(crate) async fn subscribe(
     let arn = call.topic_arn(topic).subscription(record.key.id.0);
     let is_confirmed = record.state == SubscriptionState::Confirmed;
     if !is_confirmed {
+        let has_password = shown_endpoint(endpoint) != endpoint;
+        if has_password && call.delivery.log_limit.allows(call.tenant.id) {
+            tracing::warn!(tenant = %call.tenant.id, topic = topic.own_name(), "the password in a subscription's URL is stored unencrypted");
+        }
         send_token(call, &record, &arn, false).await?;
     }
     Ok((arn, is_confirmed))

@@ -75,7 +75,9 @@ pub(crate) async fn create(
         check_restrictions(given.get("Policy"), None)?;
         let created = call.delivery.create_topic(command.clone()).await;
         if !is_conflict(&created) {
-            return created.map(|_| arn).map_err(|error| of_change(call, error));
+            created.map_err(|error| of_change(call, error))?;
+            warn_if_unprotected(call, &arn, &given.0);
+            return Ok(arn);
         }
         call.refresh().await?;
     }
@@ -155,7 +157,16 @@ pub(crate) async fn set_attributes(
     };
     update(call, depends_on_record, change).await?;
     replays::warn_if_archive_is_deleted(call);
+    warn_if_unprotected(call, &call.topic_arn(call.topic()?), &given);
     Ok(())
+}
+
+fn warn_if_unprotected(call: &Call<'_>, topic: &TopicArn, given: &GivenAttributes) {
+    let policy = given.get("Policy").map(String::as_str);
+    let has_key = given
+        .get("KmsMasterKeyId")
+        .is_some_and(|key| !key.is_empty());
+    call.warn_if_unprotected(&topic.to_string(), policy, has_key);
 }
 
 /// Replaces the topic's policy by what `edit` makes of it, if anything.

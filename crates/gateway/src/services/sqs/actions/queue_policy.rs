@@ -5,8 +5,10 @@ use hikyaku_aws::policy::ResourcePolicy;
 use hikyaku_cluster::ControlError;
 use hikyaku_metadata::{ClusterRecord, Feature, QueueRecord, ReplacePolicy, ReplacePolicyError};
 use hikyaku_sqs::action::Action;
+use hikyaku_sqs::arn::QueueArn;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
+use hikyaku_sqs::queue_attributes::table::QueueAttributeName;
 use hikyaku_sqs::queue_url::QueueRef;
 
 use crate::services::sqs::call::Call;
@@ -49,6 +51,15 @@ pub(super) fn check(
         }
         None => Ok(()),
     }
+}
+
+/// Warns of a policy or an SSE attribute that does not protect the queue.
+pub(super) fn warn_if_unprotected(call: &Call<'_>, queue: &QueueArn, changes: &AttributeChanges) {
+    let values = changes.values();
+    let key = values.string(QueueAttributeName::KmsMasterKeyId);
+    let asks_for_encryption = key.is_some_and(|key| !key.is_empty())
+        || values.boolean(QueueAttributeName::SqsManagedSseEnabled) == Some(true);
+    call.warn_if_unprotected(&queue.to_string(), values.policy(), asks_for_encryption);
 }
 
 /// Whether all nodes parse policies as this one does. Until then SDKs retry the request.
