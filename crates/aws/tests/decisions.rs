@@ -155,6 +155,21 @@ fn a_plain_resource_name_restricts_but_grants_nothing() {
     for (statements, expected) in [
         (vec![open.clone(), named("Deny", "Resource", "orders")], ""),
         (vec![open.clone(), named("Deny", "Resource", "ord*")], ""),
+        (
+            vec![
+                open.clone(),
+                named("Deny", "Resource", "/111111111111/orders"),
+            ],
+            "",
+        ),
+        (
+            vec![
+                open.clone(),
+                named("Deny", "Resource", "/222222222222/orders"),
+            ],
+            EVERYONE,
+        ),
+        (vec![named("Allow", "Resource", "/111111111111/orders")], ""),
         (vec![open, named("Deny", "Resource", "letters")], EVERYONE),
         (vec![named("Allow", "NotResource", "orders")], ""),
         (vec![named("Allow", "Resource", "orders")], ""),

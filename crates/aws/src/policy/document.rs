@@ -219,19 +219,26 @@ fn undecidable(statements: &[Statement], organisation: bool) -> BTreeSet<&str> {
         .collect()
 }
 
+/// Whether a pattern matches the `NAME` or the `/ACCOUNT/NAME` of an ARN.
+fn matches_name_or_path(text: &str, arn: &str) -> bool {
+    let Some((rest, name)) = arn.rsplit_once(':') else {
+        return false;
+    };
+    let account = rest.rsplit(':').next().unwrap_or_default();
+    pattern::matches(text, name)
+        || (text.contains('/') && pattern::matches(text, &format!("/{account}/{name}")))
+}
+
 impl Statement {
     /// Whether it applies to the resource of a request; `None` if that cannot be decided.
     pub(super) fn includes_resource(&self, request: &PolicyRequest<'_>) -> Option<bool> {
         let Some(resources) = &self.resources else {
             return Some(true);
         };
-        // AWS accepts a plain name instead of an ARN. It grants nothing, but a restriction must not be lost.
+        // AWS accepts a plain name or a path instead of an ARN. It grants nothing, but a restriction must not be lost.
         let is_restriction = (self.effect == Effect::Deny) != resources.inverted;
         let matches = |text: &str| {
-            if is_restriction
-                && !text.contains(':')
-                && let Some((_, name)) = request.resource.rsplit_once(':')
-                && pattern::matches(text, name)
+            if is_restriction && !text.contains(':') && matches_name_or_path(text, request.resource)
             {
                 return true;
             }

@@ -50,6 +50,9 @@ const ARN_TEMPLATES: &[&str] = &[
     "arn:aws:events:R::event-source/P",
 ];
 
+/// The path of a queue's URL, in the same notation.
+const PATH_TEMPLATE: &str = "/DDDDDDDDDDDD/N";
+
 const ARN_FIELDS: usize = 6;
 
 /// Fails for the first name in a restriction that can match nothing.
@@ -127,12 +130,18 @@ fn check_actions(names: &[String], known: &[KnownAction]) -> Result<(), PolicyFa
     Ok(())
 }
 
-/// In a resource policy, a plain name restricts the resource of that name; those of keys reject it in any statement.
+/// In a resource policy, a plain name or a path restricts the resource that has it; those of keys reject it in any statement.
 fn check_resources(
     resources: &[String],
     has_variables: bool,
     known: &[KnownAction],
 ) -> Result<(), PolicyFault> {
+    let is_wrong_path =
+        |text: &str| text.contains('/') && !text.contains(':') && !can_match(text, PATH_TEMPLATE);
+    if let Some(path) = resources.iter().find(|text| is_wrong_path(text)) {
+        let reason = format!("{path} is neither an ARN nor a path of the form /ACCOUNT/NAME");
+        return Err(PolicyFault::value("Resource", reason));
+    }
     for resource in resources.iter().filter(|resource| resource.contains(':')) {
         let text = match has_variables {
             true => variables_as_wildcards(resource),
@@ -172,21 +181,29 @@ fn check_arn_operands(keys: &Value, has_variables: bool) -> Result<(), PolicyFau
     Ok(())
 }
 
-/// Users and roles have no path, and a condition ignores one only before a literal name.
+/// `aws:PrincipalArn` has at most one slash: users and roles have no path, and a session has its role's ARN. A condition
+/// ignores a path only before a literal name.
 fn check_principal_paths(keys: &Value) -> Result<(), PolicyFault> {
     let conditions = members(keys).filter(|(key, _)| key.eq_ignore_ascii_case("aws:PrincipalArn"));
     for (_, values) in conditions {
-        for value in texts("Condition", values)? {
+        let values = texts("Condition", values)?;
+        let names_role = values.iter().any(|value| value.contains(":role/"));
+        for value in &values {
             let compared = match value.contains("${") {
-                true => variables_as_wildcards(&value),
-                false => without_path(&value).into_owned(),
+                true => variables_as_wildcards(value),
+                false => without_path(value).into_owned(),
             };
-            if let Some((start, rest)) = compared.split_once('/')
-                && (start.ends_with(":role") || start.ends_with(":user"))
-                && rest.contains('/')
-            {
-                let reason =
-                    format!("{value} matches nobody, because users and roles have no path");
+            let is_session = compared.contains(":assumed-role/");
+            // Policies for AWS often list a role's sessions beside the role.
+            if is_session && names_role {
+                continue;
+            }
+            if is_session || compared.matches('/').count() > 1 {
+                let cause = match is_session {
+                    true => "a session has the ARN of its role",
+                    false => "users and roles have no path",
+                };
+                let reason = format!("{value} matches nobody, because {cause}");
                 return Err(PolicyFault::value("Condition", reason));
             }
         }

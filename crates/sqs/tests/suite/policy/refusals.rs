@@ -147,6 +147,10 @@ fn a_deny_on_a_malformed_arn_is_rejected_but_still_loads() {
         ErrorCode::InvalidAttributeValue
     );
     ResourcePolicy::parse(&deny).unwrap();
+    for (path, is_valid) in [("/111111111111/orders", true), ("queue/orders", false)] {
+        let deny = with("Resource", json!(path)).replace("Allow", "Deny");
+        assert_eq!(check_restrictions(&deny, None).is_ok(), is_valid, "{path}");
+    }
 }
 
 #[test]
