@@ -112,13 +112,18 @@ class Backups(unittest.TestCase):
             tenant = Tenant(cluster, "versioned")
             for bucket in ("versioned", "locked"):
                 location = self.store.versioned_bucket(bucket, is_locked=bucket == "locked")
-                ids = [cluster.command("backup", "create", location).json()["id"] for _ in range(2)]
+                ids = []
+                for _ in range(2):
+                    create = cluster.command("backup", "create", location)
+                    ids.append(create.json()["id"])
+                    self.assertIn("Object Lock", create.log())
                 planned = cluster.command("backup", "prune", location, "--keep=1", "--dry-run").json()
                 prune = cluster.command("backup", "prune", location, "--keep=1")
                 self.assertEqual(prune.json(), planned)
                 self.assertEqual((planned["deleted"], planned["freed_bytes"]), (ids[:1], 0))
                 self.assertEqual(planned["noncurrent_bytes"], self.store.noncurrent_bytes(bucket, "objects"))
                 self.assertIn("the bucket is versioned", prune.log())
+                self.assertIn("hikyaku backup verify", prune.log())
         with Cluster(self.servers, 1) as cluster:
             cluster.command("backup", "restore", location).succeed()
             self.assert_first_delivery(tenant, cluster)
@@ -203,7 +208,8 @@ class Backups(unittest.TestCase):
             self.addCleanup(self.vault.call, "DELETE", "sys/quotas/rate-limit/slow")
             reseal = cluster.command("encryption", "reseal")
             self.assertEqual(reseal.json()["abandoned_data_keys"], 0)
-            self.assertIn("the same Vault", reseal.log())
+            for warning in ("the same Vault", "create a backup", "has leaked"):
+                self.assertIn(warning, reseal.log())
 
     def test_no_key_moves_to_transit_while_it_rejects_the_token(self) -> None:
         def new_token() -> str:

@@ -58,6 +58,15 @@ impl Advice {
     pub const SHORT_RETENTION: &str = "ShortDeadLetterRetention";
     /// `maxReceiveCount` is 1.
     pub const NO_RETRY: &str = "NoRetry";
+    /// A restriction in the stored policy can match nothing.
+    pub const POLICY_MISTAKE: &str = "PolicyMistake";
+
+    /// For a stored policy that would be rejected as a new one, with the reason.
+    #[must_use]
+    pub fn on_policy_mistake(queue: &str, reason: &str) -> Self {
+        let text = format!("a restriction in its Policy has no effect, so correct it: {reason}");
+        Self::new(queue, Self::POLICY_MISTAKE, text)
+    }
 
     /// What follows from a redrive policy alone.
     pub fn on_redrive(queue: &str, settings: RedriveSettings<'_>) -> impl Iterator<Item = Self> {

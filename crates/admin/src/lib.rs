@@ -52,6 +52,7 @@ pub use hikyaku_admin_api::{QueueRequest, QueueResponse};
 pub use operation::Operation;
 pub use operations::v1::key_policy::check_key_policy;
 pub use port::{AdminPort, serve};
+pub use secrets::is_stored_key_id;
 pub use service::{AdminService, StartupState};
 pub use stop::{STOP_LIMIT_MAX, StopOrder, StopReport};
 pub use tenant_actions::TenantActions;

@@ -19,6 +19,13 @@ const KEY_CHARACTERS: usize = 16;
 /// The characters of access key ids: 32, so that each has five bits.
 const KEY_ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
+/// Whether an access key id has the form that the cluster gives to stored keys.
+#[must_use]
+pub fn is_stored_key_id(id: &str) -> bool {
+    id.strip_prefix(KEY_PREFIX)
+        .is_some_and(|rest| rest.len() == KEY_CHARACTERS)
+}
+
 pub(crate) fn generate_key_id(entropy: &dyn Entropy) -> String {
     let mut random = [0; KEY_CHARACTERS];
     entropy.fill(&mut random);
@@ -65,6 +72,7 @@ mod tests {
                 derive_key_id(tenant, "same"),
             ] {
                 assert_eq!(key.len(), 20);
+                assert!(is_stored_key_id(&key) && !is_stored_key_id(&key[1..]));
                 assert!(
                     key.bytes().all(|byte| byte.is_ascii_alphanumeric()),
                     "{key}"

@@ -25,7 +25,7 @@ pub enum Command {
     /// Wrap all data keys and access key secrets with the current keys, so that the previous ones can be destroyed.
     ///
     /// Data keys move to Transit if it is configured. Fails unless all nodes and routers use the same keys. Exits with 3 if a
-    /// key is missing. If you use IAM roles, keep the previous sealing key for 12 hours, until its sessions have expired.
+    /// key is missing. Unless it has leaked, keep the previous sealing key for 12 hours, until its IAM role sessions have expired.
     Reseal {
         /// Proceed although the keys of a node or router are unknown, because it is down or too old to report them.
         #[arg(long)]
@@ -78,7 +78,12 @@ async fn enable(args: &ConnectionArgs, yes: bool) -> anyhow::Result<()> {
         yes,
     )?;
     let mut connection = Connection::open(args).await?;
-    show(args, &connection.request(&v1::EnableEncryption {}).await?)
+    let state = connection.request(&v1::EnableEncryption {}).await?;
+    note(
+        "warning: existing messages stay plaintext, as do rule targets until you put them again, and deduplication ids, which \
+         can confirm a guessed body, until you recreate their queue or topic; disable swap and core dumps, which can expose keys",
+    );
+    show(args, &state)
 }
 
 async fn reseal(args: &ConnectionArgs, allow_unchecked: bool) -> anyhow::Result<()> {
@@ -113,7 +118,11 @@ async fn reseal(args: &ConnectionArgs, allow_unchecked: bool) -> anyhow::Result<
     }
     if total.failures.is_empty() {
         note(
-            "if you use IAM roles, keep the previous sealing key for 12 hours: removing it ends its sessions",
+            "create a backup before you destroy the previous key: without that key, earlier backups can be restored only beside a newer one",
+        );
+        note(
+            "if the previous sealing key has leaked, remove it now, because it can forge sessions of IAM roles; otherwise keep it \
+             for 12 hours, until its sessions have expired",
         );
         return Ok(());
     }

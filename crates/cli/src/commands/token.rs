@@ -88,6 +88,11 @@ async fn create(args: &ConnectionArgs, token: Create) -> anyhow::Result<()> {
     let mut connection = Connection::open(args).await?;
     let v1::CreatedToken { token, secret } = connection.request(&request).await?;
     note("save the secret now: it cannot be retrieved later");
+    if matches!(request.role, Role::Provisioning) {
+        note(
+            "warning: this token can create access keys, and with them read and delete every tenant's messages",
+        );
+    }
     table.row([&token.name, token.role.name(), &secret]);
     let mut json = json_of(&token);
     json["secret"] = secret.into();

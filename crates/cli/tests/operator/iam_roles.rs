@@ -32,6 +32,7 @@ fn a_role_is_declared_changed_and_explains_its_rejections() {
     let created = server.run(&format!("{role} --replace"));
     assert_eq!(created.shown, "arn:aws:iam::100000000001:role/orders\n");
     assert!(created.notes.contains("audience \"queues\""), "{created:?}");
+    assert!(created.notes.contains("ends no session"), "{created:?}");
     assert_eq!(server.run(role.trim_end_matches(" --send out")).code, 2);
 
     server.ok(&format!(

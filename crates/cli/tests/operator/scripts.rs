@@ -4,6 +4,7 @@ use std::thread;
 
 use serde_json::{Value, json};
 
+use crate::messages::Fixture;
 use crate::server::Server;
 use crate::shown;
 use crate::topics::line;
@@ -23,6 +24,11 @@ fn create_and_show_print_the_name_that_list_prints() {
     assert_eq!(names(&format!("node show {}", node.trim())), node);
     assert_eq!(names("partition show metadata"), "metadata\n");
     assert_eq!(names("token create ci --role billing"), "ci\n");
+    let created = Fixture(server).run("token create signup --role provisioning");
+    assert!(
+        created.notes.contains("every tenant's messages"),
+        "{created:?}"
+    );
 }
 
 #[test]

@@ -149,7 +149,11 @@ fn a_key_is_restricted_by_shortcuts_or_a_policy_file() {
 fn an_older_node_serves_released_commands_and_drops_no_restriction() {
     let mut server = multi_tenant();
     // Waits for the bootstrap, which gives the default tenant a time of creation.
-    server.ok("encryption enable --yes");
+    let enabled = server.run("encryption enable --yes");
+    assert!(
+        enabled.code == 0 && enabled.notes.contains("stay plaintext"),
+        "{enabled:?}"
+    );
     server.ok("key create acme --description web");
     let reads = [
         "tenant list --all",

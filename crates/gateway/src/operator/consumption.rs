@@ -96,6 +96,7 @@ async fn examine(
             }));
         }
         advice.extend(on_redrive(node, queue));
+        advice.extend(on_policy(&queue.name, &queue.settings.policy));
     }
     (report, advice)
 }
@@ -155,4 +156,27 @@ fn on_redrive(node: &Node, queue: &QueueRecord) -> Vec<Advice> {
         Advice::on_redrive(&queue.name, settings).collect()
     });
     advice.unwrap_or_default()
+}
+
+/// Only new policies are validated, so a stored or restored one can have a mistake.
+fn on_policy(queue: &str, policy: &str) -> Option<Advice> {
+    if policy.is_empty() {
+        return None;
+    }
+    let error = hikyaku_sqs::policy::check_restrictions(policy, None).err()?;
+    let reason = error.detail.as_deref().unwrap_or(&error.message);
+    Some(Advice::on_policy_mistake(queue, reason))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::on_policy;
+
+    #[test]
+    fn a_stored_policy_with_a_mistake_deserves_advice() {
+        let deny = r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"sqs:Prge*"}}"#;
+        assert!(on_policy("jobs", deny).is_some());
+        assert_eq!(on_policy("jobs", &deny.replace("Prge", "Purge")), None);
+        assert_eq!(on_policy("jobs", ""), None);
+    }
 }

@@ -26,6 +26,9 @@ const ENTRY_BYTES: usize = 128 << 10;
 /// How long appends may take before requests stop waiting for them. Longer than most failovers.
 pub(super) const STALLED_AFTER: Duration = Duration::from_secs(2);
 
+/// The least time between two warnings of dropped records, which come in floods.
+const WARNING_INTERVAL: Duration = Duration::from_mins(1);
+
 /// Whose share of the buffer and of the rate of rejections a record takes.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Account {
@@ -74,6 +77,8 @@ pub(super) struct State {
     /// By account, and by whether the request got as far as its intent.
     pub(super) rejections: RejectionRates<(Account, bool)>,
     pub(super) stats: AuditStats,
+    /// When the log last reported a dropped record.
+    warned_at: Option<Instant>,
 }
 
 struct Pending {
@@ -93,6 +98,17 @@ impl Account {
 }
 
 impl State {
+    /// Logs that a record was dropped, at most once per [`WARNING_INTERVAL`].
+    pub(super) fn warn_of_drop(&mut self, reason: &'static str, now: Instant) {
+        if self.warned_at.is_none_or(|at| now >= at + WARNING_INTERVAL) {
+            self.warned_at = Some(now);
+            tracing::warn!(
+                reason,
+                "dropping audit records; hikyaku_audit_records_dropped_total counts them"
+            );
+        }
+    }
+
     fn has_room(&self, account: &Account) -> bool {
         let own = self.bytes_by_account.get(account).copied().unwrap_or(0);
         let all_max = match account {
@@ -227,6 +243,20 @@ impl AuditBuffer {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn dropped_records_are_logged_once_per_interval() {
+        let (mut state, start) = (State::default(), Instant::now());
+        let later = start + WARNING_INTERVAL;
+        for (now, warned_at) in [
+            (start, start),
+            (start + STALLED_AFTER, start),
+            (later, later),
+        ] {
+            state.warn_of_drop("rate_limit", now);
+            assert_eq!(state.warned_at, Some(warned_at));
+        }
+    }
 
     /// Adds records of one MiB until there is no room, and returns their tickets.
     fn fill(buffer: &AuditBuffer, account: &Account) -> Vec<Ticket> {

@@ -145,6 +145,7 @@ impl AuditTrail {
             let has_intent = matches!(stage, Stage::Buffered(_) | Stage::Stored);
             if !has_intent && state.rejections.is_exhausted(&key, now) {
                 state.stats.dropped_rate_limit += 1;
+                state.warn_of_drop("rate_limit", now);
                 return None;
             }
             state.rejections.charge(key, bytes, now);
@@ -159,7 +160,9 @@ impl AuditTrail {
         let buffer = &self.records.audit_buffer;
         let ticket = buffer.add(&self.account(), self.record.encode(), replaced);
         if ticket.is_none() && self.records.has_audit_log() {
-            buffer.lock().stats.dropped_buffer_full += 1;
+            let mut state = buffer.lock();
+            state.stats.dropped_buffer_full += 1;
+            state.warn_of_drop("buffer_full", Instant::now());
         }
         ticket
     }

@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hikyaku_admin::check_key_policy;
+use hikyaku_admin::{check_key_policy, is_stored_key_id};
 use hikyaku_aws::policy::{IdentityPolicy, PolicyFault};
 use hikyaku_aws::sigv4::key::{AccessKey, InvalidAccessKeyId};
 use hikyaku_cluster::Clock;
@@ -106,6 +106,12 @@ fn of(
     }
     let mut keys = Vec::new();
     for key in &auth.keys {
+        if is_stored_key_id(&key.access_key_id) {
+            tracing::warn!(
+                key = key.access_key_id,
+                "a configured key has the id of a stored key, whose policy, expiry and revocation do not apply to it; give it another id"
+            );
+        }
         let secret = match &key.secret {
             Secret::Given(secret) => secret.clone(),
             Secret::File(path) => read(path)?,

@@ -7,7 +7,7 @@ use hikyaku_metadata::{Activation, TenantRecord, TenantState, Wrapper};
 const RETAINED: &str = "Not erased: its id, name, plans, usage and audit records. Until they are overwritten or pruned, volumes \
                         and backups also keep the names, attributes and tags of its queues and topics, its subscriptions, and the \
                         ids, group ids, sizes and times of its messages, and the deduplication ids in queues and topics that are \
-    older than the cluster's encryption. A versioned bucket keeps pruned backups until their noncurrent versions expire.";
+    older than the cluster's encryption. Messages that were delivered to other tenants' queues remain there. A versioned bucket keeps pruned backups until their noncurrent versions expire.";
 
 /// `None` unless the tenant is deleted.
 pub(super) fn of(node: &Node, record: &TenantRecord) -> Option<v1::Erasure> {
@@ -62,13 +62,18 @@ fn describe(
             }
             Wrapper::Transit(path) => {
                 transit_keys.push(path.clone());
-                format!("- Destroy the Transit key: `vault write {path}/config deletion_allowed=true`, then `vault delete {path}`. Snapshots of Vault keep it.")
+                format!(
+                    "- Destroy the Transit key: `vault write {path}/config deletion_allowed=true`, then `vault delete {path}`. Snapshots of Vault keep it. \
+                     First check that no other cluster with the same encryption.transit.key_prefix has a tenant with this id: it would lose its \
+                     messages, and those that it accepts for five more minutes."
+                )
             }
             Wrapper::Sealing(number) => {
                 sealing_keys.push(format!("{number:08x}"));
                 format!(
                     "- Destroy every copy of sealing key {number:08x}. If `hikyaku encryption status` lists it, first rotate the sealing \
-                     key, run `hikyaku encryption reseal`, and create a backup."
+                     key, run `hikyaku encryption reseal`, and create a backup. Whatever it still wraps becomes unreadable for all tenants, \
+                     including volume snapshots from before the reseal."
                 )
             }
         });
@@ -79,7 +84,7 @@ fn describe(
     }
     let labels_erased_at = record.labels_erased_at_ms.map(time::format);
     report.push(match &labels_erased_at {
-        Some(at) => format!("Its labels were erased at {at}. Earlier backups keep them, and so do stored audit records until they expire."),
+        Some(at) => format!("Its labels were erased at {at}. Earlier backups keep them, and so do stored audit records until they expire. The record of a failed CreateTenant has another tenant id, and still shows them."),
         None => format!("Its labels remain until you run `hikyaku tenant erase-labels {}`.", record.tenant),
     });
     report.push(RETAINED.to_owned());
@@ -117,6 +122,8 @@ mod tests {
         let erasure = describe(&record, None, |_| false).unwrap();
         assert_eq!(erasure.sealing_keys, ["0000000a"]);
         assert_eq!(erasure.transit_keys, ["transit/keys/a"]);
-        assert!(erasure.report.concat().contains("before 1970-01-01"));
+        for text in ["before 1970-01-01", "key_prefix", "for all tenants"] {
+            assert!(erasure.report.concat().contains(text), "{text}");
+        }
     }
 }

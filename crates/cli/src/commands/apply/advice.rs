@@ -50,7 +50,7 @@ async fn on_consumers(sqs: &mut impl Sqs, plan: &Plan) -> Vec<Advice> {
     let still_applies = |advice: &Advice| {
         plan.queues.contains_key(&advice.queue)
             && match &*advice.code {
-                Advice::SHORT_RETENTION | Advice::NO_RETRY => false,
+                Advice::SHORT_RETENTION | Advice::NO_RETRY | Advice::POLICY_MISTAKE => false,
                 Advice::SHORT_TIMEOUT => !plan
                     .diff
                     .changes

@@ -155,6 +155,7 @@ impl Create {
     async fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
         args.output.check_columns(&view::backups(&[], Some(0)))?;
         let mut connection = Connection::open(args).await?;
+        let is_bucket = matches!(self.at.location, Location::S3(..));
         let repository = Repository::open(self.at.location, true, note)?;
         let (options, mut report) = (CreateOptions { is_full: self.full }, view::progress());
         let created = backup::create(
@@ -183,6 +184,12 @@ impl Create {
             note(&format!(
                 "A restore needs sealing key {keys}, which is not in the backup. Keep a copy outside the cluster."
             ));
+        }
+        if is_bucket && !self.full {
+            note(
+                "Backups share objects: let no lifecycle rule expire current versions. Object Lock runs from an object's first \
+                 upload, and only `create --full` renews it.",
+            );
         }
         if let Some(source) = contents.unfinished_restores.first() {
             bail!(Unhealthy(format!(
@@ -368,6 +375,11 @@ impl Prune {
                 .deleted
                 .iter()
                 .for_each(|id| note(&format!("{verb} {id}")));
+        }
+        if !pruned.deleted.is_empty() {
+            note(
+                "prune does not read the backups that it keeps; `hikyaku backup verify` finds corrupted objects",
+            );
         }
         if pruned.noncurrent_bytes > 0 {
             note(&format!(

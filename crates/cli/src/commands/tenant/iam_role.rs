@@ -166,7 +166,8 @@ async fn create(args: &ConnectionArgs, new: Create) -> anyhow::Result<()> {
              AWS_WEB_IDENTITY_TOKEN_FILE=<path of the token>\n  \
              AWS_ENDPOINT_URL_STS=<URL of the SQS endpoint>\n  \
              AWS_ENDPOINT_URL_SQS=<the same URL>\n  \
-             AWS_REGION=<the cluster's region, by default us-east-1>"
+             AWS_REGION=<the cluster's region, by default us-east-1>\n\
+             deleting a pod or its service account ends no session; `hikyaku iam-role revoke` does"
         ));
     }
     Ok(())
