@@ -113,7 +113,7 @@ pub struct Regions<'a> {
     pub configured: &'a str,
     /// The region that the request is signed for.
     pub signed: Option<&'a str>,
-    /// Whether all others are accepted too, as by a server without access keys.
+    /// Whether all others are accepted too, as by a development server.
     pub any: bool,
 }
 

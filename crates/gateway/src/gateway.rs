@@ -111,7 +111,7 @@ impl Gateway {
     }
 
     /// `None` until the node is part of a cluster.
-    pub(crate) fn node(&self) -> Option<&Arc<Node>> {
+    pub fn node(&self) -> Option<&Arc<Node>> {
         self.delivery.get().map(|delivery| delivery.node())
     }
 

@@ -34,7 +34,7 @@ pub use self::http::route::RESET_PATH;
 pub use auth::authenticate::Access;
 pub use config::{GatewayConfig, GatewayLimits, ShownQueue};
 pub use gateway::Gateway;
-pub use gateway::reset::ResetRequests;
+pub use gateway::reset::{ResetRequest, ResetRequests};
 pub use metrics::MetricsSource;
 pub use services::sts::api::Action as StsAction;
 pub use startup_gate::StartupGate;

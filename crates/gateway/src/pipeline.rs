@@ -373,7 +373,7 @@ impl Pipeline<'_> {
         let regions = Regions {
             configured: &gateway.config.region,
             signed: caller.signed_region(self.head),
-            any: access.accepts_anyone(),
+            any: gateway.config.accepts_any_region,
         };
         let signed_region = regions.signed.filter(|_| access.uses_signed_region());
         // A policy that denies a user agent must also see one that is not ASCII.

@@ -8,7 +8,7 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 
 use futures_util::FutureExt;
-use hikyaku_gateway::{ResetRequests, TcpPort, bind_tcp, listen_tcp};
+use hikyaku_gateway::{ResetRequest, ResetRequests, TcpPort, bind_tcp, listen_tcp};
 use hikyaku_tasks::{Supervisor, blocking};
 use tokio::sync::{mpsc, oneshot, watch};
 
@@ -17,14 +17,14 @@ use crate::error::RunError;
 use crate::platform::{Platform, ServeClients, serve_clients};
 use crate::run::run_on;
 use crate::startup::{LocalTenant, Setup, StartupHook};
-use crate::volume::erase::erase;
+use crate::volume::erase::{erase, is_half_erased};
 
 /// What the command that runs a development server adds to it. Each method gets the configuration with the bound addresses.
 pub trait DevHooks: Send + Sync + 'static {
     /// Called once, when the ports are open.
     fn listening(&self, config: &Config);
 
-    /// Runs before the first request, and again in each reset. If it fails, the server exits.
+    /// Runs before the first request, and again in each reset. If it fails the first time, the server exits.
     fn setup(&self, config: &Config, tenant: LocalTenant) -> Setup;
 
     /// Called once, when requests are served.
@@ -68,6 +68,9 @@ pub(crate) async fn run(
     });
     let stop_signal = stop_signal.boxed().shared();
     let mut waiting = Vec::new();
+    if is_half_erased(&config.data_dir) {
+        erase_volume(&config).await?;
+    }
     loop {
         let hook = startup_hook(&hooks, &config, std::mem::take(&mut waiting));
         let (stop_for_reset, reset_signal) = oneshot::channel();
@@ -99,16 +102,23 @@ pub(crate) async fn run(
         }
         // Requests that arrived during the shutdown share this reset.
         waiting.extend(std::iter::from_fn(|| requests.try_recv().ok()));
-        let path = config.data_dir.clone();
-        blocking(move || erase(&path).map_err(|source| RunError::Volume { path, source })).await?;
+        erase_volume(&config).await?;
     }
+}
+
+async fn erase_volume(config: &Config) -> Result<(), RunError> {
+    let path = config.data_dir.clone();
+    blocking(move || erase(&path).map_err(|source| RunError::Volume { path, source })).await
 }
 
 /// Only where every client may delete all queues anyway, and no other node has a replica.
 fn is_resettable(config: &Config) -> bool {
+    config.auth.accept_any_credentials && is_alone(config)
+}
+
+fn is_alone(config: &Config) -> bool {
     let cluster = &config.cluster;
-    let is_alone = cluster.peers.is_empty() && cluster.peer_listen.is_none();
-    config.auth.accept_any_credentials && config.roles.storage && is_alone
+    config.roles.storage && cluster.peers.is_empty() && cluster.peer_listen.is_none()
 }
 
 /// Binds both ports, and replaces port 0 in the configuration with the chosen one.
@@ -132,27 +142,41 @@ fn bind_ports(config: &mut Config) -> Result<TcpPort, RunError> {
 fn startup_hook(
     hooks: &Arc<dyn DevHooks>,
     config: &Config,
-    waiting: Vec<oneshot::Sender<()>>,
+    waiting: Vec<ResetRequest>,
 ) -> StartupHook {
     let is_first = waiting.is_empty();
     let for_setup = Arc::new((Arc::clone(hooks), config.clone()));
     let for_ready = Arc::clone(&for_setup);
+    let (report_failure, mut failure) = oneshot::channel();
     StartupHook {
         setup: Box::new(move |tenant| {
             let (hooks, config) = &*for_setup;
             if is_first {
                 hooks.listening(config);
+                return hooks.setup(config, tenant);
             }
-            hooks.setup(config, tenant)
+            let setup = hooks.setup(config, tenant);
+            // The setup may need something that the reset has deleted, which only a running server can get back.
+            Box::pin(async move {
+                if let Err(error) = setup.await {
+                    report_failure.send(format!("{error:#}")).ok();
+                }
+                Ok(())
+            })
         }),
+        awaits_finalization: config.cluster.auto_finalize && is_alone(config),
         ready: Box::new(move || {
             let (hooks, config) = &*for_ready;
             if is_first {
                 hooks.ready(config);
             }
+            let result = failure.try_recv().map_or(Ok(()), Err);
+            if let Err(error) = &result {
+                tracing::error!(error, "the setup failed after a reset");
+            }
             for request in waiting {
                 // An error means that its client has disconnected.
-                request.send(()).ok();
+                request.send(result.clone()).ok();
             }
         }),
     }

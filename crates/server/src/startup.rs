@@ -3,7 +3,7 @@
 use crate::error::RunError;
 use futures_util::future::BoxFuture;
 use hikyaku_gateway::Gateway;
-use hikyaku_metadata::TenantId;
+use hikyaku_metadata::{FormatLevel, TenantId};
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 use std::error::Error;
 use std::sync::Arc;
@@ -24,6 +24,8 @@ pub struct StartupHook {
     /// Called once the ports are open. The returned setup runs when the node is ready. Requests wait until it completes; if
     /// it fails, the server exits.
     pub(crate) setup: Box<dyn FnOnce(LocalTenant) -> Setup + Send>,
+    /// Whether the node raises its format level by itself, so that requests should wait for the latest features.
+    pub(crate) awaits_finalization: bool,
     /// Called once requests are served.
     pub(crate) ready: Box<dyn FnOnce() + Send>,
 }
@@ -37,9 +39,14 @@ impl StartupHook {
     ) -> impl Future<Output = Result<(), RunError>> {
         let gateway = Arc::clone(&tenant.gateway);
         let (setup, ready) = ((self.setup)(tenant), self.ready);
+        let awaits_finalization = self.awaits_finalization;
         async move {
             while !gateway.is_node_ready() {
                 tokio::time::sleep(POLL_INTERVAL).await;
+            }
+            if let Some(node) = gateway.node().filter(|_| awaits_finalization) {
+                // After a timeout, each request that needs the level waits for it.
+                node.wait_for_level(FormatLevel::LATEST).await;
             }
             setup.await.map_err(RunError::Setup)?;
             gate.send_replace(true);

@@ -9,7 +9,7 @@ use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use hikyaku_client::{SqsConnector, endpoints, profile};
 use std::convert::Infallible;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -103,6 +103,11 @@ impl ConnectorArgs {
 }
 
 impl Target {
+    /// The URL for SQS, and the file of the CAs to trust there.
+    pub fn sqs_endpoint(&self) -> (&str, Option<&Path>) {
+        (&self.sqs_url, self.chosen.ca_file.as_deref())
+    }
+
     /// An SQS endpoint, with the SNS endpoint that belongs to it.
     fn new(url: &str, chosen: Chosen) -> Self {
         Self {

@@ -241,3 +241,38 @@ fn a_restart_says_why_it_cannot_use_the_data_directory() {
     let log = restart("--account-id", "100010001000");
     assert!(log.contains("would hide the queues"), "{log}");
 }
+
+#[test]
+fn a_start_completes_an_interrupted_reset() {
+    let mut server = Starting::new("[declared]", &["--admin-listen="]);
+    server.expect("/?Action=CreateQueue&QueueName=earlier", "200 OK");
+    drop(server.process);
+    let data = server.folder.path().join("data");
+    std::fs::write(data.join(".erasing"), "").unwrap();
+    std::fs::remove_dir_all(data.join("log")).unwrap();
+    server.process = spawn(&server.folder, &server.address, &["--admin-listen="]);
+    server.expect("/?Action=GetQueueUrl&QueueName=earlier", "NonExistentQueue");
+    assert!(!data.join(".erasing").exists());
+}
+
+#[test]
+fn a_server_outlasts_a_reset_after_which_its_file_cannot_be_applied() {
+    let mut server = Starting::new("[dead]", &["--admin-listen="]);
+    server.expect("/health", "200 OK");
+    drop(server.process);
+    let file = server.folder.path().join("queues.toml");
+    std::fs::write(file, "[jobs]\nDeadLetterQueue = 'dead'").unwrap();
+    server.process = spawn(
+        &server.folder,
+        &server.address,
+        &["--admin-listen=", "--queues=queues.toml"],
+    );
+    server.expect("/health", "200 OK");
+    let endpoint = format!("http://{}", server.address);
+    let output = run(&["dev", "reset", "--endpoint-url", &endpoint], &[]);
+    assert!(
+        output.code == 1 && output.notes.contains("dead does not exist"),
+        "{output:?}"
+    );
+    server.expect("/?Action=CreateQueue&QueueName=dead", "200 OK");
+}

@@ -78,10 +78,7 @@ impl TestServer {
 
     #[track_caller]
     fn reset(&self) {
-        shown(
-            &["dev", "reset"],
-            &[("AWS_ENDPOINT_URL_SQS", &self.endpoint)],
-        );
+        shown(&["dev", "reset"], &[("AWS_ENDPOINT_URL", &self.endpoint)]);
     }
 
     fn data_dir(&self) -> PathBuf {
@@ -131,6 +128,9 @@ fn a_reset_restores_the_state_at_startup_and_leaves_other_servers_alone() {
 
         server.reset();
         assert!(server.request("GET /readyz", "").contains("200 OK"));
+        let status: Value =
+            serde_json::from_str(&server.command("cluster finalize --dry-run -o json")).unwrap();
+        assert_eq!(status["finalized"], true, "{status}");
         assert_eq!(state(), at_startup);
         assert_eq!(server.command("peek declared -o json").trim(), "[]");
     }
@@ -212,4 +212,31 @@ fn queues_are_created_on_first_use_only_if_asked() {
         server.command("queue list -o name"),
         "declared\njobs.fifo\n"
     );
+}
+
+#[test]
+fn arns_of_any_region_name_the_same_queues_and_topics() {
+    let server = TestServer::start(&[]);
+    let signed = "Authorization: AWS4-HMAC-SHA256 Credential=any/20260101/eu-west-1/sqs/aws4_request, Signature=0\r\n";
+    let (queue, topic) = (
+        "arn:aws:sqs:elasticmq:000000000000:declared",
+        "arn:aws:sns:elasticmq:000000000000:news",
+    );
+    let policy = format!("%7B%22deadLetterTargetArn%22:%22{queue}%22,%22maxReceiveCount%22:1%7D");
+    for action in [
+        format!(
+            "CreateQueue&QueueName=jobs&Attribute.1.Name=RedrivePolicy&Attribute.1.Value={policy}"
+        ),
+        format!("StartMessageMoveTask&SourceArn={queue}"),
+        "CreateTopic&Name=news".to_owned(),
+        format!(
+            "Subscribe&TopicArn={topic}&Protocol=sqs&Endpoint={}",
+            queue.replace("declared", "jobs")
+        ),
+        format!("Publish&TopicArn={topic}&Message=published"),
+    ] {
+        let response = server.request(&format!("GET /?Action={action}"), signed);
+        assert!(response.contains("200 OK"), "{action}: {response}");
+    }
+    server.expect("ReceiveMessage&QueueUrl=jobs", "published");
 }

@@ -23,7 +23,7 @@ use crate::router::{CallError, Request};
 const FORMATS_WAIT: Duration = Duration::from_secs(5);
 
 /// The pause between two looks at the level.
-const FORMATS_PAUSE: Duration = Duration::from_millis(100);
+const FORMATS_PAUSE: Duration = Duration::from_millis(20);
 
 /// How often a move is tried again after a partition was told to accept it.
 const MOVE_ATTEMPTS: usize = 5;

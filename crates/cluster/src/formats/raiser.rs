@@ -15,6 +15,9 @@ use crate::metadata::dissemination::Dissemination;
 /// How often the members' levels are compared with the cluster's.
 const INTERVAL: Duration = Duration::from_secs(1);
 
+/// The same during the first second of a new cluster that finalizes by itself: a development server's start waits for it.
+const URGENT_INTERVAL: Duration = Duration::from_millis(10);
+
 /// How long a cluster counts as new. A member that first responds later may have been upgraded meanwhile.
 const BOOTSTRAP_WINDOW: Duration = Duration::from_secs(60);
 
@@ -38,7 +41,13 @@ impl LevelRaiser {
         let view = Arc::clone(&self.dissemination.view);
         let started = Instant::now();
         loop {
-            tokio::time::sleep(until_tick(INTERVAL)).await;
+            let is_urgent = self.auto_finalize && self.bootstraps && started.elapsed() < INTERVAL;
+            let pause = if is_urgent {
+                URGENT_INTERVAL
+            } else {
+                until_tick(INTERVAL)
+            };
+            tokio::time::sleep(pause).await;
             let (control, fence) = (&view.control, view.control.fence());
             let awaits_encryption =
                 control.with_metadata(|metadata| fence.awaits_encryption(metadata));

@@ -12,8 +12,11 @@ use crate::http::connection::{RequestBody, Response};
 use crate::http::cors;
 use crate::http::responses::text;
 
-/// Takes requests for a reset. The server signals each one when its reset is complete.
-pub type ResetRequests = mpsc::UnboundedSender<oneshot::Sender<()>>;
+/// Takes requests for a reset.
+pub type ResetRequests = mpsc::UnboundedSender<ResetRequest>;
+
+/// Gets the result of a reset: an error if the server is empty, but its setup has failed.
+pub type ResetRequest = oneshot::Sender<Result<(), String>>;
 
 /// A body means nothing here, but clients may send a small one.
 const BODY_BYTES_MAX: usize = 1 << 10;
@@ -55,11 +58,16 @@ impl Gateway {
         }
         let _waiting = Waiting::new(&self.waiting_for_reset);
         let (complete, completion) = oneshot::channel();
-        let is_requested =
-            self.startup_gate.wait().await.is_ok() && requests.send(complete).is_ok();
-        match is_requested && completion.await.is_ok() {
-            true => text(200, "reset\n"),
-            false => text(
+        if self.startup_gate.wait().await.is_ok() {
+            // An error drops the request, which `completion` reports.
+            requests.send(complete).ok();
+        } else {
+            drop(complete);
+        }
+        match completion.await {
+            Ok(Ok(())) => text(200, "reset\n"),
+            Ok(Err(cause)) => text(500, format!("all data is deleted, but {cause}\n")),
+            Err(_) => text(
                 503,
                 "the server has stopped or failed to start; see its log\n",
             ),

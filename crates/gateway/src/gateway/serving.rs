@@ -36,6 +36,9 @@ const EVICTION_PAUSE_MAX_MS: u32 = 250;
 /// How long an evicted connection may take to send the rest of its request.
 const EVICTION_GRACE: Duration = Duration::from_secs(1);
 
+/// How long a reset waits for the next other connection to close. The rest serve no further request either.
+const RESET_GRACE: Duration = Duration::from_millis(100);
+
 /// A request being answered.
 type PendingAnswer<'a> = BoxFuture<'a, Response>;
 
@@ -110,10 +113,16 @@ impl Gateway {
         }
         drop(listener);
         let mut waiting_for_reset = self.waiting_for_reset.subscribe();
-        while connections.len() > *waiting_for_reset.borrow_and_update() {
+        loop {
+            let resets = *waiting_for_reset.borrow_and_update();
+            if connections.len() <= resets {
+                break;
+            }
             tokio::select! {
+                biased;
                 Some(ended) = connections.join_next() => report(ended),
                 _ = waiting_for_reset.changed() => {}
+                () = tokio::time::sleep(RESET_GRACE), if resets > 0 => break,
             }
         }
         connections.detach_all();

@@ -116,23 +116,21 @@ async fn clients_of_two_regions_share_queues() {
 }
 
 #[tokio::test(crate = "seeded")]
-async fn only_a_server_with_access_keys_rejects_a_third_region() {
+async fn a_third_region_is_rejected_with_the_policy_as_it_was_sent() {
     let server = TestServer::start().await;
     let london = Regional(&server, LONDON);
     london.create("dead", json!({})).await.unwrap();
-    london.create("jobs", redrive("elasticmq")).await.unwrap();
-
-    let server = server_with_keys().await;
-    let mut client = server.client().await;
-    create(&mut client, ALICE, "dead").await;
-    let jobs = json!({ "QueueName": "jobs", "Attributes": redrive(MUMBAI) });
-    let response = ask(&mut client, ALICE, "CreateQueue", jobs).await;
+    london.create("jobs", redrive(LONDON)).await.unwrap();
     let expected = format!(
         "Value {} for parameter RedrivePolicy is invalid. Reason: Dead-letter target must be in same region as the source.",
         redrive(MUMBAI)["RedrivePolicy"].as_str().unwrap()
     );
-    let body: Value = serde_json::from_str(&response.body).unwrap();
-    assert_eq!(body["message"], expected);
+    for name in ["jobs", "new"] {
+        assert_eq!(
+            london.create(name, redrive(MUMBAI)).await.unwrap_err(),
+            expected
+        );
+    }
 }
 
 #[tokio::test(crate = "seeded")]

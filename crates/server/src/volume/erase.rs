@@ -1,6 +1,6 @@
 //! Erases the volume of a development server whose node has stopped.
 
-use std::fs;
+use std::fs::{self, File};
 use std::io::{self, ErrorKind};
 use std::path::Path;
 
@@ -19,8 +19,19 @@ const ERASED: [&str; 10] = [
     "lock",
 ];
 
-/// Removes all data. If this is interrupted, the next start can reject the volume as incomplete.
+/// Exists while the volume is being erased.
+const MARKER: &str = ".erasing";
+
+/// Whether [`erase`] was interrupted, and has to run again.
+pub(crate) fn is_half_erased(root: &Path) -> bool {
+    root.join(MARKER).exists()
+}
+
+/// Removes all data.
 pub(crate) fn erase(root: &Path) -> io::Result<()> {
+    let (marker, directory) = (root.join(MARKER), File::open(root)?);
+    File::create(&marker)?;
+    directory.sync_all()?;
     for path in ERASED.map(|name| root.join(name)) {
         let removed = match path.is_dir() {
             true => fs::remove_dir_all(path),
@@ -31,5 +42,8 @@ pub(crate) fn erase(root: &Path) -> io::Result<()> {
             Ok(()) | Err(_) => {}
         }
     }
-    Ok(())
+    directory.sync_all()?;
+    fs::remove_file(marker)?;
+    // A marker that returned after a power cut would erase the new data.
+    directory.sync_all()
 }

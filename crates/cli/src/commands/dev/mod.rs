@@ -41,7 +41,7 @@ pub struct Dev {
     #[arg(long, requires = "ephemeral", conflicts_with_all = ["listen", "admin.listen", "container"])]
     free_ports: bool,
 
-    /// Create the queues defined in this TOML file at startup.
+    /// Create the queues of this TOML file at startup.
     #[arg(long, value_name = "FILE")]
     queues: Option<PathBuf>,
 
@@ -206,6 +206,7 @@ impl Dev {
             "--auto-create-queues requires {ANY_CREDENTIALS}"
         );
         auth.account = self.account_id;
+        auth.accepts_any_region = true;
         auth.creates_queues = self.auto_create_queues;
         let admin_token = match self.expose_console {
             true => secrets::require_admin_token(&mut loaded.config)?,

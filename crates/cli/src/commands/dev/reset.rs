@@ -1,13 +1,13 @@
 //! `hikyaku dev reset`: returns a development server to its state at startup.
 
 use crate::commands::block_on;
+use crate::connection::connector::ConnectorArgs;
 use crate::connection::port::connection_fault;
-use crate::output::escape;
+use crate::output::{escape, note};
 use anyhow::{Context, anyhow, ensure};
 use clap::Args;
 use hikyaku_net::{Endpoint, HttpConnection};
 use hikyaku_server::RESET_PATH;
-use std::path::PathBuf;
 use std::time::Duration;
 use tonic::codegen::http::Request;
 use tonic::codegen::http::header::HOST;
@@ -16,33 +16,26 @@ use tonic::codegen::http::header::HOST;
 const TIMEOUT: Duration = Duration::from_secs(90);
 
 /// How much of an unexpected response is shown.
-const SHOWN_CHARACTERS: usize = 200;
+const SHOWN_CHARACTERS: usize = 500;
 
 #[derive(Debug, Args)]
 pub struct Reset {
-    /// The server's client port.
-    #[arg(
-        long,
-        value_name = "URL",
-        env = "AWS_ENDPOINT_URL_SQS",
-        default_value = "http://127.0.0.1:9324"
-    )]
-    endpoint_url: String,
-
-    /// Trust the CA certificates in this PEM file.
-    #[arg(long, value_name = "FILE")]
-    ca_file: Option<PathBuf>,
+    #[command(flatten)]
+    connector: ConnectorArgs,
 }
 
 impl Reset {
     pub fn run(self) -> anyhow::Result<()> {
-        let url = &self.endpoint_url;
-        let endpoint = Endpoint::parse(url, self.ca_file.as_deref())?;
+        let target = self.connector.target()?;
+        let (url, ca_file) = target.sqs_endpoint();
+        let endpoint = Endpoint::parse(url, ca_file)?;
         block_on(async {
             let result = tokio::time::timeout(TIMEOUT, request_reset(&endpoint)).await;
             let result = result.unwrap_or_else(|_| Err(anyhow!("no response in time")));
             result.with_context(|| format!("cannot reset {url}"))
-        })
+        })?;
+        note(&format!("reset {url}"));
+        Ok(())
     }
 }
 

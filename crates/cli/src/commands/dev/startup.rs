@@ -46,7 +46,7 @@ impl DevHooks for Startup {
     fn ready(&self, config: &Config) {
         if self.ephemeral {
             let addresses = json!({
-                "endpoint": endpoint(config),
+                "endpoint": local_endpoint(config),
                 "admin": config.admin.listen,
                 "console": console(config),
                 "region": config.region,
@@ -60,7 +60,8 @@ impl DevHooks for Startup {
 impl Startup {
     /// Prints the endpoint, the console, the data directory and the variables for an SDK to standard error.
     fn print_greeting(&self, config: &Config) -> std::io::Result<()> {
-        let endpoint = endpoint(config);
+        let public_url = config.public_url.as_ref();
+        let endpoint = public_url.map_or_else(|| local_endpoint(config), |url| url.0.clone());
         let note = if self.ephemeral {
             " (removed on exit)"
         } else {
@@ -104,10 +105,7 @@ impl Startup {
     }
 }
 
-fn endpoint(config: &Config) -> String {
-    if let Some(url) = &config.public_url {
-        return url.0.clone();
-    }
+fn local_endpoint(config: &Config) -> String {
     let mut address = config.listen;
     if address.ip().is_unspecified() {
         address.set_ip(Ipv4Addr::LOCALHOST.into());

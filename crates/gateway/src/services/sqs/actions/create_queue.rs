@@ -89,6 +89,7 @@ async fn create(request: &CreateQueue, call: &Call<'_>) -> Result<(), SqsError> 
     quotas::admit_queue(call)?;
     queue_policy::check(call, &request.asked, None)?;
     dead_letter_target::check(call, &request.name, &request.asked, None).await?;
+    queue_policy::warn_if_unprotected(call, &call.arn(&request.name), &request.asked);
     let by_tags = option_tags::changes_of(request.tags.as_map())?;
     let given = option_tags::merge(&request.asked, &by_tags)?;
     let result = request.attributes.with(&by_tags)?;
