@@ -16,7 +16,7 @@ jobs:
   build:
     # Both images provide rustup and Helm, and the one for amd64 also kubectl and kind.
     runs-on: ${{ inputs.architecture == 'arm64' && 'ubuntu-24.04-arm' || 'ubuntu-24.04' }}
-    timeout-minutes: 150
+    timeout-minutes: 180
     steps:
       - uses: actions/checkout@v4
         with:
@@ -24,7 +24,7 @@ jobs:
       - name: Install the compiler
         run: |
           version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-          rustup toolchain install "$version" --profile minimal
+          rustup toolchain install "$version" --profile minimal --component llvm-tools
           rustup default "$version"
       - name: Build
         run: helm/image/release --tag "$GITHUB_REF_NAME" --registry "ghcr.io/$GITHUB_REPOSITORY_OWNER" "$RUNNER_TEMP/release"

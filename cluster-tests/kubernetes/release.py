@@ -37,7 +37,7 @@ esac
 """
 FAKE_CARGO = """#!/bin/sh
 for target; do :; done
-mkdir -p "$CARGO_TARGET_DIR/$target/dist" && echo "$@" >"$CARGO_TARGET_DIR/$target/dist/hikyaku"
+mkdir -p "$CARGO_TARGET_DIR/$target/dist" && echo "$@" "$CARGO_ENCODED_RUSTFLAGS" >"$CARGO_TARGET_DIR/$target/dist/hikyaku"
 """
 
 
@@ -103,6 +103,24 @@ def check_files(binary: str) -> None:
         names = {component["name"] for component in sbom["components"]}
         assert names >= {"glibc", "openraft", "rustls"} and not names & {"turmoil", "serde_derive", "cc"}
     print("ok    each architecture has its package and its bill of materials")
+
+
+def check_profile_guided_builds() -> None:
+    """The flags of both builds, and the errors that come before them. Training takes too long to run here."""
+    pgo = HELM / "image/pgo"
+    path = install_fake(Path("pgo/cargo"), FAKE_CARGO)
+    env = ["env", "--unset=RUSTFLAGS", f"PATH={path}", f"CARGO_TARGET_DIR={Path.cwd()}/pgo"]
+    assert 'build.rustflags=["-Cprofile-generate"]' in Path(run(*env, pgo, "instrument").strip()).read_text()
+    profile = Path("a profile").resolve()
+    rejected("does not exist", *env, pgo, "build", profile)
+    profile.touch()
+    built = Path(run(*env, "RUSTFLAGS=-C static", pgo, "build", profile).strip())
+    assert built.read_text().endswith(f" -C\x1fstatic\x1f-Cprofile-use={profile}\n")
+
+    rejected("rustup component add llvm-tools", *env, "LLVM_PROFDATA=absent", RELEASE, "unbuilt")
+    install_fake(Path("pgo/old-profdata"), "#!/bin/sh\necho LLVM version 14.0.6\n")
+    rejected("is from LLVM 14, but the compiler", *env, "LLVM_PROFDATA=old-profdata", pgo, "all")
+    print("ok    profile-guided builds keep the other flags, and need the compiler's llvm-profdata")
 
 
 def check_bad_parts() -> None:
@@ -225,6 +243,7 @@ def main(binary: str) -> None:
         check_workflows()
         check_files(binary)
         check_bad_parts()
+        check_profile_guided_builds()
         subprocess.run(["unshare", "--net", sys.executable, __file__, "--in-namespace"], check=True)
 
 
