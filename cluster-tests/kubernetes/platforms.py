@@ -195,7 +195,8 @@ def check_warnings(directory: Path) -> None:
     (chart / "templates/notes.yaml").write_text('kind: Notes\ntext: {{ tpl (.Files.Get "notes.txt") . | toJson }}\n')
 
     def notes(values: Object) -> str:
-        return str(render("queues", chart, "--is-upgrade", "--show-only=templates/notes.yaml", values=values)[0]["text"])
+        objects = render("queues", chart, "--is-upgrade", "--show-only=templates/notes.yaml", values=values)
+        return str(objects[0]["text"])
 
     def webhook(url: str) -> Object:
         return {"topics": {"events": {"subscriptions": {url: {}}}}}

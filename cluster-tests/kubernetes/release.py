@@ -37,7 +37,8 @@ esac
 """
 FAKE_CARGO = """#!/bin/sh
 for target; do :; done
-mkdir -p "$CARGO_TARGET_DIR/$target/dist" && echo "$@" "$CARGO_ENCODED_RUSTFLAGS" >"$CARGO_TARGET_DIR/$target/dist/hikyaku"
+mkdir -p "$CARGO_TARGET_DIR/$target/dist"
+echo "$@" "$CARGO_ENCODED_RUSTFLAGS" >"$CARGO_TARGET_DIR/$target/dist/hikyaku"
 """
 
 

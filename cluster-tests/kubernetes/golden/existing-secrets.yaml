@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
 spec:
   podSelector:
     matchLabels:
@@ -45,8 +45,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -79,8 +79,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
 spec:
   maxUnavailable: 1
   # A pod that cannot start must not block draining its host.
@@ -103,8 +103,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
 spec:
   maxUnavailable: 1
   # A pod that cannot start must not block draining its host.
@@ -126,8 +126,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -144,8 +144,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -162,8 +162,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
 type: Opaque
 
 ---
@@ -177,8 +177,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
 data:
   hikyaku.toml: |
     
@@ -209,8 +209,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -230,8 +230,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -261,8 +261,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -281,8 +281,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -301,8 +301,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
 spec:
   selector:
     app.kubernetes.io/name: hikyaku
@@ -323,8 +323,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
 spec:
   type: ClusterIP
   selector:
@@ -349,8 +349,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -374,8 +374,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
   annotations:
     checkov.io/skip1: CKV_K8S_38=the controller uses the Kubernetes API
     checkov.io/skip2: CKV_K8S_8=it has no port, and each of its requests has a timeout
@@ -458,8 +458,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
 spec:
   replicas: 2
   strategy:
@@ -592,8 +592,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
   annotations:
     checkov.io/skip1: CKV_K8S_38=the preStop hook reads this StatefulSet and its pods
     hikyaku/waits-for-quorum: "true"
@@ -772,8 +772,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
   annotations:
     checkov.io/skip1: CKV_K8S_35=the command takes its secret from the environment alone
     checkov.io/skip2: CKV_K8S_8=it runs once
@@ -830,8 +830,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
   annotations:
     checkov.io/skip1: CKV_K8S_38=the check uses the Kubernetes API
     helm.sh/hook: post-install,post-upgrade
@@ -893,8 +893,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.16.1
-    helm.sh/chart: hikyaku-0.16.1
+    app.kubernetes.io/version: 0.17.0
+    helm.sh/chart: hikyaku-0.17.0
   annotations:
     helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
