@@ -2,7 +2,7 @@
 
 use crate::commands::apply::apply_at_start;
 use crate::definitions::queue_file::QueueFile;
-use anyhow::{Context, ensure};
+use anyhow::ensure;
 use hikyaku_server::{Config, DevHooks, LocalTenant, Setup, TenantId};
 use serde_json::json;
 use std::io::{Write, stderr, stdout};
@@ -35,7 +35,7 @@ impl DevHooks for Startup {
             if let Some(file) = queues {
                 apply_at_start(tenant, &file)
                     .await
-                    .context("cannot create the queues")?;
+                    .map_err(|error| format!("cannot create the queues: {error:#}"))?;
                 let count = file.queues.len();
                 let _ = writeln!(stderr(), "hikyaku dev: {count} queues are ready");
             }
