@@ -2,7 +2,7 @@
 
 mod operating;
 mod readiness;
-pub(crate) mod reset;
+mod reset;
 mod routing;
 mod serving;
 mod tenant_tokens;
@@ -19,12 +19,12 @@ use hikyaku_records::Records;
 use rustls::ServerConfig;
 use tokio::sync::watch;
 
-use self::reset::ResetRequests;
 use crate::auth::authenticate::Access;
 use crate::config::GatewayConfig;
 use crate::limits::Limiter;
 use crate::metrics::{Metrics, MetricsSource, write_events, write_webhooks};
 use crate::operator::edit_locks::EditLocks;
+use crate::reset_request::ResetRequests;
 use crate::services::ServiceId;
 use crate::startup_gate::StartupGate;
 

@@ -4,19 +4,13 @@
 //! response once the next node is ready.
 
 use http::request::Parts;
-use tokio::sync::{mpsc, oneshot, watch};
+use tokio::sync::{oneshot, watch};
 
 use super::Gateway;
 use crate::http::client::Client;
 use crate::http::connection::{RequestBody, Response};
 use crate::http::cors;
 use crate::http::responses::text;
-
-/// Takes requests for a reset.
-pub type ResetRequests = mpsc::UnboundedSender<ResetRequest>;
-
-/// Gets the result of a reset: an error if the server is empty, but its setup has failed.
-pub type ResetRequest = oneshot::Sender<Result<(), String>>;
 
 /// A body means nothing here, but clients may send a small one.
 const BODY_BYTES_MAX: usize = 1 << 10;
