@@ -75,7 +75,8 @@ def check_test_server(binary: str, work: Path) -> None:
     run("mount", "--bind", "/dev", root / "dev")
     (root / service["volumes"][0].split(":")[1].lstrip("/")).write_text("[orders]")
     hikyaku = ["chroot", "--userspec=10001:10001", str(root), "/usr/bin/hikyaku"]
-    health_check = ["env", "-i", f"PATH={os.environ['PATH']}", *hikyaku, *service["healthcheck"]["test"][2:]]
+    # Container runtimes set HOME.
+    health_check = ["env", "-i", "HOME=/", f"PATH={os.environ['PATH']}", *hikyaku, *service["healthcheck"]["test"][2:]]
     # Published ports do not arrive on 127.0.0.1.
     endpoint, admin = (f"http://127.0.0.2:{port.split(':')[2]}" for port in service["ports"])
     tokens = set()
