@@ -229,7 +229,7 @@ fn show_only_common_keys(flag: Arg) -> Arg {
     flag.hide(is_key)
 }
 
-/// Opens the usual port of operators, or a free one where another server has that: several run side by side.
+/// Opens the default admin port, or a free one where another server has that: several run side by side.
 fn operators_port() -> std::io::Result<TcpListener> {
     TcpListener::bind(OPERATORS).or_else(|_| TcpListener::bind(ANY_PORT))
 }

@@ -9,7 +9,7 @@ use std::io::{Write, stderr, stdout};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
-/// Where the operator's commands look for a node.
+/// The admin address that the CLI uses by default.
 pub const OPERATORS: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 9326);
 
 pub struct Startup {

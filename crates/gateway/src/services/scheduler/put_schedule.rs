@@ -84,7 +84,7 @@ pub(super) async fn run(
             }
             Some(timer) => {
                 schedule.created_ms = old.as_ref().map_or(now_ms, |old| old.created_ms);
-                // A schedule that is enabled again starts anew, like a rule.
+                // A schedule that is enabled again restarts its rate, like a rule.
                 if let Some(old) = old.as_ref().filter(|_| timer.is_enabled) {
                     schedule.keep_phase_of(old);
                 }
