@@ -84,6 +84,13 @@ impl SimDisk {
         SimDisk::from_state(next)
     }
 
+    /// Stops the disk at this instant, although its process still runs: no later call takes effect or succeeds, and
+    /// `aborted` reports it. Call `crash` to find out what survived.
+    pub fn halt(&self, reason: &str) {
+        self.lock().dead = true;
+        self.abort(reason);
+    }
+
     /// A copy of the disk as it is now, as an image taken of a running machine has it. This one goes on.
     pub fn image(&self) -> SimDisk {
         let mut copy = self.lock().after_restart();
@@ -102,7 +109,7 @@ impl SimDisk {
         self.lock().power_fails_at = Some(nth);
     }
 
-    /// Whether the power failed or the disk was crashed.
+    /// Whether the power failed, or the disk was halted or crashed.
     pub fn is_dead(&self) -> bool {
         self.lock().dead
     }
@@ -122,7 +129,7 @@ impl SimDisk {
         self.lock().capacity = capacity;
     }
 
-    /// Why `abort` was called, if it was.
+    /// Why `abort` or `halt` was called, if one was.
     pub fn aborted(&self) -> Option<String> {
         self.lock().aborted.clone()
     }
@@ -355,6 +362,8 @@ impl DiskFile for SimFile {
 
     fn sync_data(&self) -> io::Result<()> {
         let mut state = self.disk.lock();
+        // Unlike an injected failure, a call on a dead disk leaves the pages dirty.
+        state.alive()?;
         if let Err(error) = state.admit(Operation::Sync) {
             if let Ok(content) = state.content(self.file) {
                 let clean = std::mem::take(&mut content.dirty);
@@ -476,6 +485,25 @@ mod tests {
         disk.crash(CrashKind::ProcessDeath);
         assert!(write_at(&*file, b"y", 0).is_err());
         assert!(disk.create("b").is_err());
+    }
+
+    #[test]
+    fn calls_after_a_halt_fail_and_change_nothing() {
+        let disk = disk_with("a", b"old");
+        let file = disk.open("a").unwrap();
+        write_at(&*file, b"new", 0).unwrap();
+
+        disk.halt("a crash point");
+
+        assert_eq!(disk.aborted().unwrap(), "a crash point");
+        assert!(write_at(&*file, b"end", 0).is_err());
+        assert!(file.sync_data().is_err());
+        assert!(disk.rename("a", "b").is_err());
+        // The write from before the halt is still in the page cache, where the next process can sync it.
+        let disk = disk.crash(CrashKind::ProcessDeath);
+        disk.open("a").unwrap().sync_data().unwrap();
+        let disk = disk.crash(CrashKind::PowerCut);
+        assert_eq!(disk.content("a").unwrap(), b"new");
     }
 
     #[test]
