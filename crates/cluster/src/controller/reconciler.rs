@@ -259,6 +259,7 @@ impl Reconciler {
             self.execute(commands).await?;
             let created = self.read(|it| it.queue(next).map(|it| (it.tenant, it.name.clone())));
             if let Some((tenant, name)) = created {
+                tracing::trace!(target: "rare_path", "lost_queue_recreated");
                 tracing::warn!(%tenant, name, "recreated a queue that the metadata had lost");
             }
             if let Some(held) = held.get(&next) {

@@ -57,6 +57,7 @@ impl UnconfirmedDeliveries {
 impl Drop for UnconfirmedDeliveries {
     fn drop(&mut self) {
         if !self.deliveries.is_empty() {
+            tracing::trace!(target: "rare_path", "unread_deliveries_returned");
             self.return_path
                 .return_unread(self.receive, &self.deliveries);
         }

@@ -211,6 +211,9 @@ impl Lane<'_> {
         match self.node.router().call(&request).await?.reply {
             Reply::Delivered { inserted } => {
                 let inserted = inserted as usize;
+                if inserted < batch.len() {
+                    tracing::trace!(target: "rare_path", "duplicate_delivery_dropped");
+                }
                 meter(self.delivery, &queue, &batch, &request.operation, inserted);
                 self.note_taken(to, &batch);
                 Ok(())

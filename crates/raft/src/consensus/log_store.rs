@@ -245,6 +245,7 @@ impl RaftLogStorage<TypeConfig> for LogStore {
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {
+        tracing::trace!(target: "rare_path", "conflicting_suffix_truncated");
         let (done, durable) = completion();
         self.log
             .truncate_after(last_log_id.as_ref().map(codec::log_id_to_storage), done);

@@ -86,6 +86,9 @@ impl BodyFetcher {
                     break;
                 };
                 found.extend(bodies_of(answer.bodies, &missing));
+                if found.len() > before {
+                    tracing::trace!(target: "rare_path", "corrupted_body_fetched_from_peer");
+                }
                 if answer.more && found.len() > before {
                     continue;
                 }

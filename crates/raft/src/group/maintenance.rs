@@ -61,6 +61,9 @@ pub async fn run(directory: Directory, log: Log, snapshots: Sender, settings: Ra
             let purges = pins_segments || (relieves && is_short);
             // A snapshot in transfer holds the log, so a checkpoint would pause the group and free nothing.
             let frees_log = purges && (is_short || !snapshots.is_sending(core.id));
+            if purges && !frees_log {
+                tracing::trace!(target: "rare_path", "purge_held_by_snapshot_transfer");
+            }
             let is_due = frees_log
                 || slow_to_replay.contains(&core.id)
                 || entries_behind(&core) >= settings.checkpoint_every_entries;
@@ -149,6 +152,9 @@ async fn purge(core: &GroupCore) {
     };
     let purged = core.log.state().last_purged.map_or(0, |id| id.index);
     if oldest.index > purged {
+        if core.incoming.is_active() {
+            tracing::trace!(target: "rare_path", "purge_during_snapshot_install");
+        }
         // A core that stopped is opened again by `group::open`.
         core.raft().trigger().purge_log(oldest.index).await.ok();
     }

@@ -514,9 +514,12 @@ impl<R: 'static> Future for Submitted<R> {
             Ok(Err(ClientWriteError::ForwardToLeader(forward))) => Err(ProposeError::NotLeader {
                 leader_node: forward.leader_node.map(|p| p.node),
             }),
-            Ok(Err(ClientWriteError::LogEntryDiscarded(forward))) => Err(ProposeError::Unknown {
-                leader_node: forward.leader_node.map(|p| p.node),
-            }),
+            Ok(Err(ClientWriteError::LogEntryDiscarded(forward))) => {
+                tracing::trace!(target: "rare_path", "proposal_discarded");
+                Err(ProposeError::Unknown {
+                    leader_node: forward.leader_node.map(|p| p.node),
+                })
+            }
             Ok(Err(
                 ClientWriteError::ChangeMembershipError(_)
                 | ClientWriteError::PreconditionFailed(_),

@@ -63,6 +63,7 @@ impl AloneOrder {
         if let Some(Order { above_term, done }) = order {
             let written = become_only_voter(log, machine, work, replica, node, above_term).await;
             if written.is_ok() {
+                tracing::trace!(target: "rare_path", "replica_became_only_voter");
                 participation.set(CopyStatus::Current);
             }
             // The operator's request may be over by now.

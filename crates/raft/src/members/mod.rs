@@ -183,6 +183,10 @@ impl Change<'_> {
         view: &View,
         changes: ChangeMembers<u64, Placement>,
     ) -> Result<Proposed, MembersError> {
+        if view.sets.len() > 1 {
+            tracing::trace!(target: "rare_path", "joint_membership_resumed");
+        }
+        tracing::trace!(target: "crash_point", "membership_step_begun");
         let raft = self.core.raft();
         // Two that change the members at once must not undo each other's steps.
         let unchanged = Precondition::LastMembershipLogId {
@@ -197,8 +201,10 @@ impl Change<'_> {
                 let now = written.membership.as_ref();
                 let reached = now.is_some_and(|now| self.is_goal(now));
                 return Ok(if reached {
+                    tracing::trace!(target: "crash_point", "membership_change_committed");
                     Proposed::Reached
                 } else {
+                    tracing::trace!(target: "crash_point", "membership_step_committed");
                     Proposed::Committed
                 });
             }

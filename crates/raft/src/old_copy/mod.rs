@@ -351,6 +351,7 @@ impl Checker {
             group = proof.group,
             "the volume is stale: its replicas do not vote"
         );
+        tracing::trace!(target: "rare_path", "stale_volume_detected");
         for replica in replicas.into_keys() {
             self.remembered.set_mark(Mark::Stale, replica, true);
             let core = self.directory.group(replica.0);
@@ -454,6 +455,7 @@ impl Checker {
                     if !skip_to_term(core, here, here.term + SKIPPED_TERMS_MIN + spread).await {
                         return false;
                     }
+                    tracing::trace!(target: "rare_path", "unverified_replica_skipped_terms");
                     self.volume.warn_unverified();
                 }
                 core.admit().await;
@@ -467,6 +469,7 @@ impl Checker {
                 false
             }
             Decision::Replace => {
+                tracing::trace!(target: "rare_path", "stale_replica_given_up");
                 core.log.give_up(
                     "the replica is stale: it lacks votes or entries that it had acknowledged",
                 );

@@ -186,7 +186,9 @@ impl Receiving {
         let resumes = slot
             .as_ref()
             .is_some_and(|partial| partial.name == manifest);
-        if !resumes {
+        if resumes {
+            tracing::trace!(target: "rare_path", "snapshot_transfer_resumed");
+        } else {
             *slot = None;
             let log = core.log.clone();
             let install = on_disk(core.work, move || log.begin_install()).await;
@@ -233,6 +235,7 @@ impl Receiving {
             let partial = partial.ok_or_else(|| internal("no snapshot transfer is in progress"))?;
             match add(partial) {
                 Ok(()) => {
+                    tracing::trace!(target: "crash_point", "snapshot_piece_received");
                     partial.touched = Instant::now();
                     receiving.progress = partial.progress();
                     Ok((receiving.progress, Some(Stage::Pieces(receiving))))

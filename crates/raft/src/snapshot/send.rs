@@ -189,6 +189,7 @@ impl Sender {
             if !error.may_pass() || failures == FAILURES_MAX {
                 return Err(error);
             }
+            tracing::trace!(target: "rare_path", "snapshot_transfer_interrupted");
             tracing::info!(group = manifest.group, node = format_args!("{node:016x}"), %error, "resuming a snapshot transfer");
             tokio::time::sleep(PAUSE).await;
         }

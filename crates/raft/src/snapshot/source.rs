@@ -95,6 +95,7 @@ impl Source {
                 return Ok(());
             }
         }
+        tracing::trace!(target: "crash_point", "snapshot_bodies_sent");
         if let Some(from) = from.state {
             for piece in state_pieces::split(pin.checkpoint(), from, self.piece_bytes) {
                 if !output.send(Part::StatePiece(piece)).await {

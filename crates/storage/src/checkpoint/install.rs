@@ -138,6 +138,7 @@ impl Install {
     pub fn finish(mut self, checkpoint: Checkpoint) -> Result<(), CheckpointError> {
         self.write_entry()?;
         self.finish_segment()?;
+        tracing::trace!(target: "crash_point", "snapshot_bodies_durable");
         let conflict = {
             let state = self.engine.shared.state();
             let markers = state.groups.get(&self.group).map(|group| &group.markers);
@@ -150,6 +151,7 @@ impl Install {
         engine
             .shared
             .write_checkpoint(group, incarnation, &checkpoint, true)?;
+        tracing::trace!(target: "crash_point", "snapshot_checkpoint_durable");
         engine.submit_and_wait(group, incarnation, Change::Purge(checkpoint.id))?;
         Ok(())
     }

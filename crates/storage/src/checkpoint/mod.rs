@@ -120,11 +120,13 @@ pub(crate) fn write(
             let _ = disk.remove(&temporary);
             return Err(WriteError::Refused(error));
         }
+        tracing::trace!(target: "crash_point", "checkpoint_written");
         file.sync_data().map_err(WriteError::Broken)?;
         offset += bytes as u64;
     }
     disk.rename(&temporary, &path(group, checkpoint.id))
         .map_err(WriteError::Broken)?;
+    tracing::trace!(target: "crash_point", "checkpoint_renamed");
     disk.sync_dir(&dir).map_err(WriteError::Broken)
 }
 

@@ -46,6 +46,7 @@ impl Shared {
                 return Err(error.into());
             }
         }
+        tracing::trace!(target: "crash_point", "checkpoint_durable");
         self.counters.checkpoints.add(1);
         self.keep(group, incarnation, checkpoint.id, installed)?;
         self.damage.checkpointed(group);
@@ -120,6 +121,7 @@ impl Shared {
         if known.kept.len() == before {
             return;
         }
+        tracing::trace!(target: "rare_path", "corrupted_checkpoint_dropped");
         known.damaged.push(id);
         let lost = known.kept.is_empty() && known.markers.purged.is_some();
         drop(state);
@@ -153,6 +155,7 @@ impl Shared {
             let Some(older) = known.kept.iter().position(|kept| *kept == newest) else {
                 continue;
             };
+            tracing::trace!(target: "rare_path", "older_checkpoint_dropped_for_space");
             let older: Vec<LogId> = known.kept.drain(..older).collect();
             let older = older.into_iter().map(|id| (group, id));
             state.obsolete.extend(older);
@@ -217,6 +220,7 @@ impl Shared {
         drop(state);
         for (group, id) in obsolete {
             self.remove_checkpoint(group, id)?;
+            tracing::trace!(target: "crash_point", "checkpoint_obsolete_removed");
         }
         Ok(())
     }

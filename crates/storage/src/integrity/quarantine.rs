@@ -61,5 +61,6 @@ pub fn quarantine(disk: &dyn Disk) -> io::Result<Vec<String>> {
         disk.rename(EXTENT_FILE, &free(EXTENT_FILE))?;
         disk.sync_dir("")?;
     }
+    tracing::trace!(target: "rare_path", "log_quarantined");
     Ok(names)
 }

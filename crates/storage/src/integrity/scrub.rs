@@ -203,6 +203,7 @@ fn scrub_active(shared: &Shared, pace: &dyn Fn(u64)) {
     if wrong.is_empty() {
         return;
     }
+    tracing::trace!(target: "rare_path", "corrupted_active_segment_found");
     shared.damage.suspect(tag.epoch);
     shared.rotate.store(true, Ordering::Release);
     shared.writer_signal.raise();

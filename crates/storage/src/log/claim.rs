@@ -99,6 +99,7 @@ impl Engine {
     /// removes, never a group without its vote.
     pub(crate) fn forget(&self, group: GroupId, incarnation: u64) -> io::Result<()> {
         self.submit_and_wait(group, incarnation, Change::Forget)?;
+        tracing::trace!(target: "crash_point", "membership_replica_forgotten");
         {
             let _one_at_a_time = lock(&self.shared.checkpointing);
             self.remove_checkpoints(group)?;

@@ -148,6 +148,7 @@ impl Writer {
                 }
                 Err(error) => return dead(shared, "cannot write the log", &error),
             }
+            tracing::trace!(target: "crash_point", "append_written");
             let written = self.position..batch.end();
             if let Err(error) = self.zero_fill.after(written, &*self.file) {
                 return dead(shared, "cannot write the log", &error);
@@ -356,6 +357,7 @@ impl Writer {
                 Ok(None) => return full(shared),
                 Err(error) => return dead(shared, "cannot start a segment", &error),
             };
+        tracing::trace!(target: "crash_point", "segment_roll_durable");
         self.seal(shared, &started);
         self.zero_fill = ZeroFill::new(&started);
         self.tag = started.tag;
@@ -417,6 +419,7 @@ fn publish(state: &mut State, durable: u64, effects: Vec<Effect>, sequence: u64)
                 }
             }
             Effect::Purged(group, upto) => {
+                tracing::trace!(target: "crash_point", "compaction_purge_durable");
                 if let Some(group) = state.groups.get_mut(&group) {
                     let newer = group
                         .durable_purged

@@ -164,6 +164,7 @@ pub(crate) fn compact(
     match copy_all(shared, &mut cold, &survivors, pace) {
         Ok(bytes) => {
             let segment = cold.finish(&shared.files)?;
+            tracing::trace!(target: "crash_point", "compaction_copy_durable");
             shared.counters.bytes_compacted.add(bytes);
             Ok((Some(segment), replaced))
         }

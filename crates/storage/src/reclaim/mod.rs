@@ -261,6 +261,7 @@ impl Reclaimer {
         for segment in segments {
             let spare = shared.files.retire(segment.epoch(), segment.heat)?;
             draining.push(Draining { segment, spare });
+            tracing::trace!(target: "crash_point", "compaction_segment_retired");
         }
         shared.disk().sync_dir(LOG_DIR)?;
         for Draining { segment, .. } in &draining {
@@ -440,6 +441,7 @@ fn save_footers(shared: &Shared) -> io::Result<()> {
     for segment in segments {
         if let Some(footer) = segment.unsaved_footer() {
             shared.files.write_footer(segment.epoch(), &footer)?;
+            tracing::trace!(target: "crash_point", "segment_roll_footer_written");
             saved.push(segment);
         }
     }

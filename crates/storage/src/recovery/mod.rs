@@ -80,6 +80,9 @@ pub(crate) fn recover(disk: Arc<dyn Disk>, config: &LogConfig) -> Result<Recover
         carried,
         mark,
     } = tail;
+    if !carried.is_empty() {
+        tracing::trace!(target: "rare_path", "unproven_tail_copied");
+    }
     let mut groups = recovery.checkpoints(&mut persisted)?;
     for (id, markers) in &persisted.groups {
         let group = groups.entry(*id).or_default();
@@ -191,6 +194,7 @@ impl Recovery {
         let found_end = last.map_or(FIRST_BATCH, BatchHeader::end).min(length);
         if found_end < mark {
             let groups = groups_in(&bytes, tag, &batches);
+            tracing::trace!(target: "rare_path", "lost_log_end_detected");
             let what = "acknowledged writes are missing from the end of the log";
             return Err(damaged(tag.epoch, found_end, what, groups));
         }
@@ -217,9 +221,11 @@ impl Recovery {
             .take_while(|batch| torn.is_none_or(|at| batch.offset < at));
         for batch in whole {
             let Ok(found) = scan::records(&bytes, tag, batch) else {
+                tracing::trace!(target: "rare_path", "torn_tail_cut");
                 break;
             };
             if found.iter().any(|record| record.bodies.is_none()) {
+                tracing::trace!(target: "rare_path", "torn_tail_cut");
                 break;
             }
             for record in found {
@@ -276,12 +282,18 @@ impl Recovery {
             if let Some(newest) = valid.last().copied()
                 && markers.last.is_none_or(|last| last.index < newest.index)
             {
+                tracing::trace!(target: "rare_path", "interrupted_install_completed");
                 markers.purge(newest);
             }
             // An older one, from before an install, no longer reaches the log.
             let purged = markers.purged.map_or(0, |purged| purged.index);
             valid.retain(|id| id.index >= purged);
             valid.drain(..valid.len().saturating_sub(KEPT_CHECKPOINTS));
+            if let (Some(intact), Some(corrupted)) = (valid.last(), damaged.last())
+                && intact.index < corrupted.index
+            {
+                tracing::trace!(target: "rare_path", "older_checkpoint_used");
+            }
             groups.insert(
                 id,
                 Group {

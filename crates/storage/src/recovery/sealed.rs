@@ -176,6 +176,7 @@ impl Recovery {
                         self.findings
                             .push(Finding::Derived(place, "the footer is corrupted"));
                     }
+                    tracing::trace!(target: "rare_path", "footer_rebuilt_at_recovery");
                     self.rebuild(segment, end)?
                 }
             };
@@ -250,6 +251,7 @@ impl Recovery {
             .collect();
         for epoch in replaced {
             if let Some(segment) = sealed.remove(&epoch) {
+                tracing::trace!(target: "rare_path", "interrupted_compaction_completed");
                 let number = self.files.retire(epoch, segment.heat)?;
                 self.disk.sync_dir(LOG_DIR)?;
                 self.files.discard_footer(epoch)?;

@@ -175,6 +175,9 @@ impl ColdWriter {
             &self.sections,
         ));
         files.write_footer(self.tag.epoch, &bytes)?;
+        if !self.replaces.is_empty() {
+            tracing::trace!(target: "crash_point", "compaction_footer_written");
+        }
         files.commit(&self.spare, self.tag, Heat::Cold)?;
         let footer = Footer::parse(&bytes).expect("a footer that was just encoded parses");
         Ok(Segment::new(

@@ -256,6 +256,9 @@ impl Files {
         spare.file.sync_data()?;
         self.disk
             .rename(&spare_path(spare.number), &segment_path(tag.epoch, heat))?;
+        if heat == Heat::Hot {
+            tracing::trace!(target: "crash_point", "segment_roll_renamed");
+        }
         self.disk.sync_dir(LOG_DIR)
     }
 

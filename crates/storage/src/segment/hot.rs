@@ -67,6 +67,7 @@ pub(crate) fn start_segment(
     };
     let written = write_at(&*spare.file, &SegmentHeader { tag, previous }.encode(), 0)
         .and_then(|()| batch.finish(FIRST_BATCH).write(&*spare.file))
+        .inspect(|()| tracing::trace!(target: "crash_point", "segment_roll_head_written"))
         .and_then(|()| files.commit(&spare, tag, Heat::Hot));
     match written {
         Ok(()) => Ok(Some(Started {

@@ -112,6 +112,7 @@ impl LeaderTask {
     pub(super) fn check_cut_off(&mut self) -> bool {
         self.is_cut_off = self.serving && self.group.is_cut_off(CUT_OFF_AFTER);
         if self.is_cut_off {
+            tracing::trace!(target: "rare_path", "leader_found_itself_cut_off");
             for poll in self.long_polls.drain() {
                 poll.refuse(NO_MAJORITY);
             }
@@ -139,6 +140,12 @@ impl LeaderTask {
 
     /// The same, in order with the calls of `queue`.
     pub(super) fn enqueue_with(&mut self, queue: QueueId, mut call: Call) {
+        // The machine's reply does not say that it was stored, and only the simulation pays for the lookup.
+        if tracing::event_enabled!(target: "rare_path", tracing::Level::TRACE)
+            && self.has_answer(&call)
+        {
+            tracing::trace!(target: "rare_path", "retry_answered_from_stored_result");
+        }
         call.weight = self.weight_of(&call);
         // The command proves the level, which its entry may have to log.
         let level = call.command.operation.required_level();
@@ -271,7 +278,10 @@ impl LeaderTask {
     fn refuse_send(&self, call: Call, shortage: Shortage) {
         self.view.refusals.count(shortage);
         let error = match shortage {
-            Shortage::Disk => SubmitError::DiskFull,
+            Shortage::Disk => {
+                tracing::trace!(target: "rare_path", "send_rejected_for_full_disk");
+                SubmitError::DiskFull
+            }
             Shortage::Memory => SubmitError::MemoryFull,
         };
         call.refuse(error);

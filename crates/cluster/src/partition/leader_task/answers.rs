@@ -38,6 +38,7 @@ impl LeaderTask {
                 let deleted = results.iter().flatten().count();
                 self.message_rates.count_deleted(queue, deleted);
             }
+            Reply::Late => tracing::trace!(target: "rare_path", "late_command_rejected"),
             Reply::TimersRun { has_more } => self.timers.applied(*has_more, Instant::now()),
             _ => {}
         }
