@@ -17,6 +17,7 @@ use hikyaku_cluster::{ConditionKind, Node, PartitionHandle, Shortage};
 use hikyaku_delivery::Delivery;
 use hikyaku_prometheus::write_metrics;
 use hikyaku_records::Records;
+use tokio::runtime::Handle;
 
 use self::exchanges::ExchangeMetrics;
 use self::messages::MessageMetrics;
@@ -128,6 +129,8 @@ impl Metrics {
             gauge hikyaku_connections "Open client connections." => connections;
             counter hikyaku_tls_handshakes_failed_total "Failed TLS handshakes of client connections." =>
                 self.handshakes_failed.load(Ordering::Relaxed);
+            gauge hikyaku_runtime_tasks "Asynchronous tasks in this process." =>
+                Handle::current().metrics().num_alive_tasks();
             gauge hikyaku_ready "Whether /readyz reports this node or router as ready." => u8::from(is_ready);
             gauge hikyaku_condition[kind] "Whether a health condition is raised on this node or router, by kind." =>
                 conditions;
