@@ -41,10 +41,7 @@ jobs:
           java-version: "17"
       - uses: mamba-org/setup-micromamba@v2
       - name: Install the minimum supported Rust version
-        run: |
-          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-          rustup toolchain install "$version" --profile minimal --component clippy,rustfmt
-          rustup default "$version"
+        run: .ci/install-rust --component clippy,rustfmt
       - name: Create a Kubernetes cluster
         run: kind create cluster --config cluster-tests/kubernetes/kind.yaml --kubeconfig "$RUNNER_TEMP/kubeconfig" --wait 5m
       - name: Run .ci/run

@@ -22,10 +22,7 @@ jobs:
         with:
           persist-credentials: false
       - name: Install the compiler
-        run: |
-          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-          rustup toolchain install "$version" --profile minimal --component llvm-tools
-          rustup default "$version"
+        run: .ci/install-rust --component llvm-tools
       - name: Build
         run: helm/image/release --tag "$GITHUB_REF_NAME" --registry "ghcr.io/$GITHUB_REPOSITORY_OWNER" "$RUNNER_TEMP/release"
       - name: Start the binary

@@ -34,10 +34,7 @@ jobs:
         with:
           persist-credentials: false
       - name: Install the compiler
-        run: |
-          version=$(sed -n 's/^rust-version = "\(.*\)"/\1/p' Cargo.toml)
-          rustup toolchain install "$version" --profile minimal
-          rustup default "$version"
+        run: .ci/install-rust
       - name: Build
         run: helm/image/macos "$RUNNER_TEMP/release"
       - name: Start the binary
@@ -48,10 +45,51 @@ jobs:
           path: ${{ runner.temp }}/release
           retention-days: 7
 
+  # Tests each Linux binary that was built. A failure on either architecture stops the whole release.
+  chaos:
+    needs: [amd64, arm64]
+    if: ${{ !cancelled() && needs.amd64.result == 'success' }}
+    strategy:
+      fail-fast: false
+      matrix:
+        architecture: ${{ fromJSON(needs.arm64.result == 'success' && '["amd64", "arm64"]' || '["amd64"]') }}
+    runs-on: ${{ matrix.architecture == 'arm64' && 'ubuntu-24.04-arm' || 'ubuntu-24.04' }}
+    timeout-minutes: 240
+    env:
+      ARCHITECTURE: ${{ matrix.architecture }}
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+          # The previous release is built from its tag.
+          fetch-depth: 0
+      - name: Install the compiler
+        run: .ci/install-rust
+      - uses: actions/download-artifact@v4
+        with:
+          name: linux-${{ matrix.architecture }}
+          path: ${{ runner.temp }}/release
+      - name: Run the chaos suite
+        timeout-minutes: 220
+        # Power cuts need root.
+        run: >-
+          sudo env "PATH=$PATH" "HOME=$HOME"
+          helm/image/chaos "$RUNNER_TEMP/release/hikyaku-linux-$ARCHITECTURE" "$RUNNER_TEMP/chaos"
+      - uses: actions/upload-artifact@v4
+        if: failure()
+        with:
+          name: failed-chaos-${{ matrix.architecture }}-${{ github.run_attempt }}
+          path: ${{ runner.temp }}/chaos
+      - uses: actions/upload-artifact@v4
+        with:
+          name: chaos-${{ matrix.architecture }}
+          path: ${{ runner.temp }}/chaos
+          retention-days: 7
+
   publish:
-    needs: [ci, amd64, arm64, macos]
-    # If arm64 or macos failed, the release goes out without that part.
-    if: ${{ !cancelled() && needs.ci.result == 'success' && needs.amd64.result == 'success' }}
+    needs: [ci, amd64, arm64, macos, chaos]
+    # If the build for arm64 or macos failed, the release goes out without that part.
+    if: ${{ !cancelled() && needs.ci.result == 'success' && needs.amd64.result == 'success' && needs.chaos.result == 'success' }}
     # The image provides Helm, skopeo, jq and gh.
     runs-on: ubuntu-24.04
     timeout-minutes: 20
@@ -77,6 +115,15 @@ jobs:
         with:
           name: macos-arm64
           path: ${{ runner.temp }}/parts/3
+      - uses: actions/download-artifact@v4
+        with:
+          name: chaos-amd64
+          path: ${{ runner.temp }}/parts/4
+      - uses: actions/download-artifact@v4
+        if: needs.arm64.result == 'success'
+        with:
+          name: chaos-arm64
+          path: ${{ runner.temp }}/parts/5
       - name: Merge
         run: helm/image/merge "$RUNNER_TEMP/release" "$RUNNER_TEMP"/parts/*
       - name: Publish

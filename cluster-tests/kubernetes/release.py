@@ -1,8 +1,8 @@
 """Packages a release, publishes it to a registry on loopback, and runs the image from there: release.py BINARY
 
-Needs an amd64 machine, root, apt, Helm, skopeo, jq and binutils for arm64. Nothing is compiled: the arm64 binary is a
-single instruction, and a script stands in for Cargo on macOS. `gh` is a script that records its arguments. Servers run
-in a network namespace of their own.
+Needs an amd64 machine, root, apt, Git, Helm, skopeo, jq and binutils for arm64. Nothing is compiled: the arm64 binary
+is a single instruction, and a script stands in for Cargo on macOS. `gh` and `hikyaku chaos` are scripts that record
+their arguments. Servers run in a network namespace of their own.
 """
 
 import filecmp
@@ -22,11 +22,13 @@ from processes import expect, run, running, sqs
 
 HELM = Path(__file__).resolve().parents[2] / "helm"
 RELEASE, MACOS, MERGE, PUBLISH = (HELM / "image" / name for name in ("release", "macos", "merge", "publish"))
+CHAOS = HELM / "image/chaos"
 WORKFLOWS = HELM.parent / ".github/workflows"
 VERSION = yaml.safe_load((HELM / "hikyaku/Chart.yaml").read_text())["version"]
 REGISTRY = "127.0.0.1:5000"
 IMAGE = f"{REGISTRY}/owner/hikyaku:{VERSION}"
 ARCHITECTURES = ("amd64", "arm64")
+REPORTS = ("hikyaku-linux-amd64.chaos.html", "hikyaku-linux-amd64.upgrade.html")
 # The password is `secret`.
 HTPASSWD = "user:$2b$04$a4UWdEpUZm1IOf5eEps9m.oEJpin3ez3a/c6Kg.8./x8eBASVoFSm\n"
 FAKE_GH = """#!/bin/sh
@@ -39,6 +41,13 @@ FAKE_CARGO = """#!/bin/sh
 for target; do :; done
 mkdir -p "$CARGO_TARGET_DIR/$target/dist"
 echo "$@" "$CARGO_ENCODED_RUSTFLAGS" >"$CARGO_TARGET_DIR/$target/dist/hikyaku"
+"""
+# The last argument is the report.
+FAKE_CHAOS = """#!/bin/sh
+for report; do :; done
+echo "$@" >"$report"
+echo '{"duration_ms": 1, "traffic": {"sent": 1}, "gaps": [], "power_cut_skipped": null, "files": []}'
+case "$*" in *--upgrade-from*) exit "${UPGRADE_STATUS:-0}" ;; esac
 """
 
 
@@ -65,11 +74,37 @@ def check_workflows() -> None:
     assert set(writers) == {"publish", "attest"}
     commands = {step["run"].split()[0] for job in writers.values() for step in job["steps"] if "run" in step}
     assert commands == {"helm/image/merge", "helm/image/publish"}
-    assert set(re.findall(r"needs\.(\w+)\.result == 'success'", jobs["publish"]["if"])) == {"ci", "amd64"}
+    assert set(re.findall(r"needs\.(\w+)\.result == 'success'", jobs["publish"]["if"])) == {"ci", "amd64", "chaos"}
     for name in ("build", "macos"):
         steps = [step.get("run", step.get("uses")) for step in jobs[name]["steps"]]
         assert "upload-artifact" in steps[-1] and any(step.startswith(".ci/smoke ") for step in steps)
-    print("ok    CI and amd64 gate a release, each binary is started first, and no job that compiles can write")
+    print("ok    CI, amd64 and chaos gate a release, each binary is started first, and no job that compiles can write")
+
+
+def check_previous_release() -> None:
+    """Which tag an upgrade is tested from, in a repository that has only the scripts."""
+    shutil.copytree(HELM / "image", "history/helm/image")
+    path = install_fake(Path("history/bin/cargo"), "#!/bin/sh\n")
+    previous = ["env", "--unset=CARGO_TARGET_DIR", f"PATH={path}", "history/helm/image/previous"]
+    git = ["git", "-C", "history", "-c", "user.name=test", "-c", "user.email=test@localhost"]
+    run(*git, "init")
+    for tag, expected in (("v0.9.0", []), ("v0.10.0", ["v0.9.0"]), ("other", ["v0.10.0"]), ("v0.11.0", ["v0.10.0"])):
+        run(*git, "commit", "--allow-empty", "--message", tag)
+        run(*git, "tag", tag)
+        assert re.findall(r"/releases/(.*)/target/release/hikyaku$", run(*previous)) == expected
+    print("ok    the previous release is the latest one that is tagged before HEAD")
+
+
+def check_chaos() -> None:
+    """Leaves the reports in `part-chaos`."""
+    install_fake(Path("chaos/hikyaku"), FAKE_CHAOS)
+    command = [str(CHAOS), "--previous", "/bin/true", "chaos/hikyaku"]
+    rejected("FAILED: failed/runs/upgrade-", "env", "UPGRADE_STATUS=3", *command, "failed")
+    rejected("has no SHA256SUMS", MERGE, "merged", "failed")
+    run(*command, "part-chaos")
+    plain, upgrade = (Path("part-chaos", name).read_text() for name in REPORTS)
+    assert "--faults=all" in plain and "--upgrade-from" not in plain and "--upgrade-from" in upgrade
+    print("ok    only a chaos suite that passed has reports to publish")
 
 
 def check_files(binary: str) -> None:
@@ -91,7 +126,7 @@ def check_files(binary: str) -> None:
     path = install_fake(Path("mac/cargo"), FAKE_CARGO)
     run("env", f"PATH={path}", f"CARGO_TARGET_DIR={Path.cwd()}/mac", MACOS, "part-macos")
     assert "--profile dist --locked" in Path("part-macos/hikyaku-macos-arm64").read_text()
-    run(MERGE, "out", "part-amd64", "part-arm64", "part-macos")
+    run(MERGE, "out", "part-amd64", "part-arm64", "part-macos", "part-chaos")
     assert filecmp.cmp(f"out/hikyaku-{VERSION}.tgz", f"part-amd64/hikyaku-{VERSION}.tgz", shallow=False)
     assert yaml.safe_load(Path("out/compose.yaml").read_text())["services"]["router"]["image"] == IMAGE
     assert all(Path("part-amd64", link).exists() for link in ("hikyaku", "hikyaku.deb", "hikyaku-image.tar"))
@@ -143,6 +178,7 @@ def check_bad_parts() -> None:
 def check_published(folder: str, architectures: tuple[str, ...], binaries: list[str]) -> None:
     """The files, checksums, image index, notes and digests all describe these platforms."""
     expected = {"compose.yaml", "hikyaku.service", f"hikyaku-{VERSION}.tgz", *(f"hikyaku-{name}" for name in binaries)}
+    expected.update(REPORTS)
     for name in ("hikyaku-linux-*.cdx.json", "hikyaku-image-*.tar", f"hikyaku_{VERSION}_*.deb"):
         expected |= {name.replace("*", architecture) for architecture in architectures}
     assert set(Path(folder, "SHA256SUMS").read_text().split()[1::2]) == expected
@@ -166,7 +202,7 @@ def check_publishing() -> None:
     """Publishing needs the password, TLS or its waiver, and unaltered files."""
     os.environ.update(PATH=install_fake(Path("bin/gh"), FAKE_GH), REGISTRY_USER="user", REGISTRY_PASSWORD="secret")
     flags = ["--plain-http", "--github", "Owner/fork", "--digests", "digests"]
-    run(MERGE, "only-amd64", "part-amd64")
+    run(MERGE, "only-amd64", "part-amd64", "part-chaos")
     run(PUBLISH, *flags, "only-amd64")
     check_published("only-amd64", ("amd64",), ["linux-amd64"])
     print("ok    without the other parts, a release has only amd64 and says so")
@@ -242,6 +278,8 @@ def main(binary: str) -> None:
         subprocess.run(["sh", "-c", f"{download} || (apt-get update && {download})"], check=True)
         run("dpkg-deb", "--extract", next(Path().glob("*.deb")), "registry")
         check_workflows()
+        check_previous_release()
+        check_chaos()
         check_files(binary)
         check_bad_parts()
         check_profile_guided_builds()
