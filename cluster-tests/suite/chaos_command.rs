@@ -2,14 +2,16 @@
 
 mod faulty_endpoint;
 
-use std::fs::{self, File};
+use std::fs::{self, File, Permissions};
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 use std::time::Duration;
 
 use anyhow::{Context, ensure};
 use hikyaku_client::query::{Form, elements};
 use hikyaku_cluster_tests::process::{Server, binary};
+use hikyaku_metadata::FormatLevel;
 use hikyaku_test_support::process::{Log, Process};
 use hikyaku_test_support::wait::Wait;
 use rustix::process::Signal;
@@ -126,17 +128,77 @@ async fn topics(server: &Server) -> anyhow::Result<usize> {
     Ok(elements(&listed, "TopicArn").count())
 }
 
+/// The starts that the old binary must have had in a run with these faults and steps, sorted, by the names of their volumes.
+fn expected_old_starts(records: &[Value]) -> Vec<&'static str> {
+    let mut starts = Vec::new();
+    for (volume, name) in [
+        ("node-1", "node 1"),
+        ("node-2", "node 2"),
+        ("node-3", "node 3"),
+        ("router", "the router"),
+    ] {
+        starts.push(volume);
+        let mut is_old = true;
+        for record in records {
+            if !record["victims"]
+                .as_str()
+                .is_some_and(|victims| victims.starts_with(name))
+            {
+                continue;
+            }
+            match record["fault"].as_str() {
+                Some("upgrade") => is_old = false,
+                Some("rollback") => is_old = true,
+                Some("kill" | "wipe" | "damage") => {}
+                _ => continue,
+            }
+            starts.extend(is_old.then_some(volume));
+        }
+    }
+    starts
+}
+
 #[tokio::test(crate = "seeded")]
-async fn a_local_cluster_passes_its_faults_and_leaves_no_files() -> anyhow::Result<()> {
+async fn a_local_cluster_passes_its_faults_through_an_upgrade_and_leaves_no_files()
+-> anyhow::Result<()> {
+    // The old binary is this one behind a script that logs its last argument, which is a server's volume.
+    let folder = tempfile::tempdir()?;
+    let [old, log] = ["old", "starts"].map(|name| folder.path().join(name));
+    let script = format!(
+        "#!/bin/sh\nfor last; do :; done\necho \"${{last##*/}}\" >>'{}'\nexec '{}' \"$@\"\n",
+        log.display(),
+        binary()?.canonicalize()?.display()
+    );
+    fs::write(&old, script)?;
+    fs::set_permissions(&old, Permissions::from_mode(0o755))?;
     let faults = "kill,pause,partition,wipe,slow-disk,clock-jump,damage";
-    let ended = Run::start("--seconds 1 --rate 200 --faults", &[faults])?
-        .end()
-        .await?;
+    let ended = Run::start(
+        "--seconds 1 --rate 200 --faults",
+        &[faults, "--upgrade-from", &old.to_string_lossy()],
+    )?
+    .end()
+    .await?;
     ended.expect(0, None)?;
     let rows = |name: &str| ended.report[name].as_array().cloned().unwrap_or_default();
     let effective = rows("gaps").into_iter().filter(|it| it["effective"] == 1);
     let effective: Vec<Value> = effective.map(|it| it["fault"].clone()).collect();
-    assert_eq!(effective, faults.split(',').collect::<Vec<_>>());
+    assert_eq!(
+        effective,
+        faults.split(',').chain(["finalize"]).collect::<Vec<_>>()
+    );
+
+    let (upgrade, records) = (&ended.report["upgrade"], rows("faults"));
+    assert_eq!(upgrade["steps_completed"], 13);
+    assert_eq!(upgrade["mixed_version_faults"], 6);
+    assert_eq!(upgrade["old_version"], env!("CARGO_PKG_VERSION"));
+    assert_eq!(upgrade["format_level_after"], FormatLevel::LATEST.0);
+    assert_eq!(records[records.len() - 2]["fault"], "finalize");
+    let starts = fs::read_to_string(log)?;
+    let mut starts: Vec<&str> = starts.lines().filter(|last| *last != "--version").collect();
+    starts.sort_unstable();
+    assert_eq!(starts, expected_old_starts(&records), "{records:?}");
+    assert!(ended.page()?.contains("<rect class=\"step rollback\""));
+
     assert!(
         rows("checks").iter().all(|it| it["checked"] != 0),
         "{:?}",

@@ -19,6 +19,7 @@ pub mod report;
 mod run;
 mod session;
 mod target;
+mod upgrade;
 pub mod workload;
 
 pub use faults::commands::Commands;
@@ -30,3 +31,4 @@ pub use report::Report;
 pub use run::run;
 pub use session::Event;
 pub use target::{Injection, Target};
+pub use upgrade::{StepKind, Upgrade};

@@ -5,6 +5,8 @@ use std::time::Duration;
 use clap::ValueEnum;
 use serde::Serialize;
 
+use crate::upgrade::{StepKind, Upgrade};
+
 /// The settings of a run.
 #[derive(Clone, Debug)]
 pub struct Plan {
@@ -20,6 +22,8 @@ pub struct Plan {
     pub max_gap: Option<Duration>,
     /// The faults; empty for none.
     pub faults: Vec<Fault>,
+    /// The upgrade that a local cluster undergoes between the faults.
+    pub upgrade: Option<Upgrade>,
 }
 
 /// A kind of fault.
@@ -68,13 +72,25 @@ pub enum Fault {
     All,
     /// Run the load without faults.
     None,
+    /// A step of an upgrade, which is run and recorded like a fault.
+    #[value(skip)]
+    #[serde(untagged)]
+    Step(StepKind),
 }
 
 impl Fault {
     /// Its name in flags and reports.
     pub fn name(self) -> String {
-        let value = self.to_possible_value().expect("no variant is skipped");
+        if let Self::Step(kind) = self {
+            return kind.name().to_owned();
+        }
+        let value = self.to_possible_value().expect("only steps are skipped");
         value.get_name().to_owned()
+    }
+
+    /// Whether it is a step of an upgrade.
+    pub fn is_step(self) -> bool {
+        matches!(self, Self::Step(_))
     }
 
     /// Whether the server's own disk and clock must take part in it.

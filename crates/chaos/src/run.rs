@@ -16,7 +16,7 @@ use crate::faults::{Injector, observe, schedule, wait_until_ready};
 use crate::load::Load;
 use crate::plan::{Fault, Plan, Rules};
 use crate::promises::{SideLoads, encryption};
-use crate::report::{FaultLog, Findings, Report, Verdict};
+use crate::report::{FaultLog, Findings, Report, UpgradeSummary, Verdict};
 use crate::session::{Event, Session};
 use crate::target::{Injection, Target};
 
@@ -110,7 +110,7 @@ async fn run_local(
         "Starting {name}, seed {}",
         session.plan.seed
     )));
-    let mut cluster = LocalCluster::start(program, nodes, listen, &session.plan.faults).await?;
+    let mut cluster = LocalCluster::start(program, nodes, listen, session.plan).await?;
     let outcome = exercise_local(session, &mut cluster, nodes, listen.is_some(), name).await;
     let keep = outcome
         .as_ref()
@@ -129,13 +129,15 @@ async fn exercise_local(
     is_shared: bool,
     name: String,
 ) -> anyhow::Result<(Report, bool)> {
-    let ready = session
-        .unless_stopped(wait_until_ready(cluster, BOOTSTRAP_LIMIT))
-        .await;
-    ready
+    let ready = session.unless_stopped(async {
+        wait_until_ready(cluster, BOOTSTRAP_LIMIT).await?;
+        cluster.bootstrap_level().await
+    });
+    let bootstrap_level = ready
+        .await
         .context(INTERRUPTED)?
         .context("the local cluster did not start")?;
-    let faults = &session.plan.faults;
+    let (faults, upgrade) = (&session.plan.faults, session.plan.upgrade.as_ref());
     let tolerance = local_tolerance(nodes, faults);
     let (tenants, access) = (cluster.tenants()?, cluster.access()?);
     let scanned = access.directory.clone();
@@ -152,7 +154,7 @@ async fn exercise_local(
             cluster.url()
         ));
     }
-    let injector = (!faults.is_empty()).then_some(&mut *cluster);
+    let injector = (!faults.is_empty() || upgrade.is_some()).then_some(&mut *cluster);
     let main = Box::pin(exercise(session, tenants, injector, tolerance));
     let (mut findings, mut log) = side_loads.run(session, main).await?;
     let plaintext = tokio::task::spawn_blocking(|| encryption::scan(scanned));
@@ -168,9 +170,21 @@ async fn exercise_local(
             .doubts
             .push(format!("topics were not tested: {cause}"));
     }
+    let upgrade = upgrade.map(|upgrade| {
+        UpgradeSummary::new(
+            upgrade,
+            bootstrap_level,
+            cluster.finalized_level,
+            &log.records,
+        )
+    });
+    if let Some(upgrade) = &upgrade {
+        log.doubts.extend(upgrade.doubt(!faults.is_empty()));
+    }
     let is_complete = findings.doubts.is_empty() && log.doubts.is_empty();
     let has_doubts = !is_complete && !session.is_interrupted(1);
-    Ok((Report::new(session, name, findings, log), has_doubts))
+    let report = Report::new(session, name, findings, log);
+    Ok((Report { upgrade, ..report }, has_doubts))
 }
 
 /// By how much the timers of a local cluster may expire early. One wrong wall clock must not affect them.

@@ -3,7 +3,9 @@
 mod action;
 mod damage;
 mod injection;
+mod steps;
 
+use std::collections::VecDeque;
 use std::net::{Ipv4Addr, SocketAddr, TcpListener};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -21,8 +23,9 @@ use super::status::{Cli, Leader};
 use super::volume::Volume;
 use crate::links::Links;
 use crate::load::REQUEST_TIMEOUT;
-use crate::plan::Fault;
+use crate::plan::{Fault, Plan};
 use crate::ports::{hold_port, reserve_address};
+use crate::upgrade::{Process, Step};
 
 /// How long a command of the CLI may take.
 const COMMAND_LIMIT: Duration = Duration::from_secs(30);
@@ -47,7 +50,10 @@ const SETTINGS: [(&str, &str); 5] = [
 
 /// The running cluster. Dropping it kills the processes and deletes the directory.
 pub struct LocalCluster {
+    /// The running binary, which is also the CLI throughout an upgrade.
     program: PathBuf,
+    /// The binary that the processes first start with.
+    bootstrap_program: PathBuf,
     nodes: Vec<Node>,
     router: Server,
     endpoint: SocketAddr,
@@ -67,6 +73,12 @@ pub struct LocalCluster {
     wipes: usize,
     /// Whether the latest `damage` has removed anything.
     has_damaged: bool,
+    /// The remaining steps of the upgrade.
+    steps: VecDeque<Step>,
+    /// The process of the latest step, until it is ready.
+    replaced: Option<Process>,
+    /// The format level that the finalization has reached.
+    pub finalized_level: Option<u32>,
     /// Holds the data of the nodes if the run has power cuts.
     volume: Option<Volume>,
     directory: TempDir,
@@ -98,6 +110,7 @@ struct Node {
     server: Server,
     /// The address of its proxy in [`Links`].
     advertised: SocketAddr,
+    endpoint: SocketAddr,
     admin: SocketAddr,
 }
 
@@ -107,8 +120,13 @@ impl LocalCluster {
         program: &Path,
         nodes: usize,
         listen: Option<SocketAddr>,
-        faults: &[Fault],
+        plan: &Plan,
     ) -> anyhow::Result<Self> {
+        let faults = &plan.faults;
+        let (bootstrap_program, steps) = match &plan.upgrade {
+            Some(upgrade) => (upgrade.old_program.as_path(), upgrade.steps.clone()),
+            None => (program, Vec::new()),
+        };
         let directory = tempfile::Builder::new().prefix("hikyaku-chaos-").tempdir();
         let directory = directory.context("cannot create a temporary directory")?;
         let (mut data, mut volume) = (directory.path().to_owned(), None);
@@ -145,7 +163,7 @@ impl LocalCluster {
         let advertised = advertised.collect::<Result<Vec<_>, _>>()?;
         let replication = if nodes >= 5 { 5 } else { 3 };
         let command = |listen: SocketAddr| {
-            let mut command = Command::new(program);
+            let mut command = Command::new(bootstrap_program);
             command.env_clear().args(["server", "--exit-with-parent"]);
             command.args(SETTINGS.iter().flat_map(|(flag, value)| [flag, value]));
             command.args([
@@ -165,7 +183,8 @@ impl LocalCluster {
         };
         let mut members = Vec::new();
         for (number, ((_, peer), advertised)) in (1..).zip(proxies.iter().zip(&advertised)) {
-            let (mut command, admin) = (command(free_port()?), free_port()?);
+            let (endpoint, admin) = (free_port()?, free_port()?);
+            let mut command = command(endpoint);
             command.args([
                 "--cluster-peer-listen",
                 &peer.to_string(),
@@ -181,6 +200,7 @@ impl LocalCluster {
             members.push(Node {
                 server: Server::new(format!("node {number}"), command, data_dir, log),
                 advertised: *advertised,
+                endpoint,
                 admin,
             });
         }
@@ -188,6 +208,7 @@ impl LocalCluster {
         router.args(["--roles", "router"]);
         let mut cluster = Self {
             program: program.to_owned(),
+            bootstrap_program: bootstrap_program.to_owned(),
             nodes: members,
             router: Server::new(
                 "the router".to_owned(),
@@ -206,6 +227,9 @@ impl LocalCluster {
             lost: Vec::new(),
             wipes: 0,
             has_damaged: false,
+            steps: steps.into(),
+            replaced: None,
+            finalized_level: None,
             volume,
             directory,
         };

@@ -46,13 +46,7 @@ pub struct Server {
 impl Server {
     /// `command` has all flags but the data directory.
     pub fn new(name: String, mut command: Command, data_dir: PathBuf, log: PathBuf) -> Self {
-        // Ctrl-C reaches only the command, which still needs the cluster for its drain.
-        command
-            .arg("--data-dir")
-            .arg(&data_dir)
-            .stdin(Stdio::piped())
-            .process_group(0)
-            .kill_on_drop(true);
+        command.arg("--data-dir").arg(&data_dir);
         Self {
             name,
             command,
@@ -65,6 +59,17 @@ impl Server {
         }
     }
 
+    /// Replaces the binary for all later starts, which keep the flags and the variables that were set.
+    pub fn use_program(&mut self, program: &Path) {
+        let current = self.command.as_std();
+        let variables = current
+            .get_envs()
+            .filter_map(|(name, value)| Some((name, value?)));
+        let mut command = Command::new(program);
+        command.env_clear().envs(variables).args(current.get_args());
+        self.command = command;
+    }
+
     /// Starts the process unless it runs, and returns its id.
     pub fn start(&mut self) -> anyhow::Result<Option<u32>> {
         if self.child.is_none() {
@@ -72,6 +77,11 @@ impl Server {
                 .create(true)
                 .append(true)
                 .open(&self.log)?;
+            // Ctrl-C reaches only the command, which still needs the cluster for its drain.
+            self.command
+                .stdin(Stdio::piped())
+                .process_group(0)
+                .kill_on_drop(true);
             let child = self.command.stdout(log.try_clone()?).stderr(log).spawn();
             self.child = Some(child.with_context(|| format!("cannot start {}", self.name))?);
         }

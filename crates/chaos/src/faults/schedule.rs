@@ -1,4 +1,5 @@
-//! Injects one fault after the other, each after the cluster has recovered from the last.
+//! Injects one fault after the other, each after the cluster has recovered from the last. The steps of an upgrade take
+//! their turns among the faults.
 
 use std::time::Duration;
 
@@ -10,6 +11,7 @@ use crate::meter::Window;
 use crate::plan::Fault;
 use crate::report::{FaultLog, FaultRecord};
 use crate::session::{OUTAGE_LIMIT, Session, millis};
+use crate::upgrade::Next;
 
 /// The load runs undisturbed for at least so long before each fault.
 const REST: Duration = Duration::from_secs(1);
@@ -32,26 +34,38 @@ pub async fn preflight(injector: &mut impl Injector) -> anyhow::Result<()> {
     ready.context("no fault was injected, because the target is not ready")
 }
 
-/// Runs until the time is up and each kind of fault has run once, or until the run is stopped. Undoes each fault.
+/// Runs until the time is up, each kind of fault has run once and the upgrade is complete, or until the run is stopped.
+/// Undoes each fault.
 pub async fn run(session: &Session<'_>, injector: &mut impl Injector) -> FaultLog {
     let plan = session.plan;
     let mut log = FaultLog::default();
     let mut rng = fastrand::Rng::with_seed(plan.seed);
     let mut deck = Vec::new();
-    while let Some(()) = session.unless_stopped(sleep(REST)).await {
+    let mut steps = 0;
+    while let Some(next) = session
+        .unless_stopped(wait_for_next(session, steps, &log))
+        .await
+    {
         let is_over = plan
             .duration
             .is_some_and(|it| session.epoch.elapsed() >= it);
-        if is_over && log.records.len() >= plan.faults.len() {
+        if is_over && next == Next::Done && log.records.len() >= plan.faults.len() + steps {
             break;
         }
-        if deck.is_empty() {
-            deck.clone_from(&plan.faults);
-            rng.shuffle(&mut deck);
-        }
-        let Some(fault) = deck.pop() else { break };
-        // The cluster's state decides how much of its generator a fault uses.
-        let done = run_one(session, injector, (fault, rng.fork()), &mut log).await;
+        let chosen = if let Next::Step(kind) = next {
+            steps += 1;
+            // Steps are due by the clock, so they must not change the order of the faults.
+            (Fault::Step(kind), rng.clone())
+        } else {
+            if deck.is_empty() {
+                deck.clone_from(&plan.faults);
+                rng.shuffle(&mut deck);
+            }
+            let Some(fault) = deck.pop() else { continue };
+            // The cluster's state decides how much of its generator a fault uses.
+            (fault, rng.fork())
+        };
+        let done = run_one(session, injector, chosen, &mut log).await;
         match done {
             Ok(()) => {}
             Err(error) if error.is::<Unrecovered>() => log.unrecovered = Some(format!("{error:#}")),
@@ -63,6 +77,21 @@ pub async fn run(session: &Session<'_>, injector: &mut impl Injector) -> FaultLo
     }
     end_rest(session, &mut log);
     log
+}
+
+/// Returns what the upgrade needs after so many `steps`: at once if that is a step, and otherwise after a rest.
+async fn wait_for_next(session: &Session<'_>, steps: usize, log: &FaultLog) -> Next {
+    let plan = session.plan;
+    let next = plan.upgrade.as_ref().map_or(Next::Done, |upgrade| {
+        let follows_step = log.records.last().is_some_and(|last| last.fault.is_step());
+        let lacks_fault = follows_step && !plan.faults.is_empty();
+        let duration = plan.duration.unwrap_or_default();
+        upgrade.next(steps, lacks_fault, session.epoch.elapsed(), duration)
+    });
+    if !matches!(next, Next::Step(_)) {
+        sleep(REST).await;
+    }
+    next
 }
 
 /// Returns what clients saw since the last recovery, which counts towards that fault's gap.
@@ -81,6 +110,11 @@ async fn run_one(
     log: &mut FaultLog,
 ) -> anyhow::Result<()> {
     let name = fault.name();
+    let (verb, noun) = if fault.is_step() {
+        ("take", "step")
+    } else {
+        ("inject", "fault")
+    };
     let length = Duration::from_millis(rng.u64(LENGTH_MS));
     let chosen = async {
         wait_for_recovery(injector).await?;
@@ -89,7 +123,7 @@ async fn run_one(
     let Some(victims) = session.unless_stopped(chosen).await else {
         return Ok(());
     };
-    let victims = victims.with_context(|| format!("cannot prepare the fault {name}"))?;
+    let victims = victims.with_context(|| format!("cannot prepare the {noun} {name}"))?;
     session.note(&format!("{name}: {victims}"));
 
     let rest = end_rest(session, log);
@@ -102,11 +136,13 @@ async fn run_one(
     let ended_ms = session.now_ms();
     if let Err(error) = undone {
         log.doubts
-            .push(format!("cannot undo the fault {name}: {error:#}"));
+            .push(format!("cannot undo the {noun} {name}: {error:#}"));
     }
-    // After an interruption only the clients are left to judge, and they cannot distinguish a power cut from a kill.
-    let effect = effect.unwrap_or(Ok((fault == Fault::PowerCut).then_some(false)));
-    let effect = effect.with_context(|| format!("cannot inject the fault {name}"))?;
+    // After an interruption only the clients are left to judge, and they cannot distinguish a power cut from a kill, or
+    // a completed step from one that only stopped its process.
+    let needs_proof = fault == Fault::PowerCut || fault.is_step();
+    let effect = effect.unwrap_or(Ok(needs_proof.then_some(false)));
+    let effect = effect.with_context(|| format!("cannot {verb} the {noun} {name}"))?;
     if log.doubts.is_empty()
         && let Some(Err(error)) = session.unless_stopped(recover(session, injector)).await
     {
@@ -148,7 +184,7 @@ async fn hold(
     length: Duration,
 ) -> anyhow::Result<Option<bool>> {
     injector.inject(fault).await?;
-    if fault != Fault::Restart {
+    if fault != Fault::Restart && !fault.is_step() {
         sleep(length).await;
     }
     let deadline = Instant::now() + EFFECT_LIMIT;
@@ -229,6 +265,7 @@ mod tests {
             rules: Rules::Hikyaku,
             max_gap: None,
             faults: vec![Fault::Kill],
+            upgrade: None,
         };
         let interrupts = watch::Sender::new(0);
         let session = Session {

@@ -1,6 +1,7 @@
 //! Caps and rates, of a queue and of its groups. The consumer deletes nothing, so the queue stays at its limit.
 //!
 //! The limits are set on a backlog that is spread. Then a purge narrows the queue and a redrive widens it, again and again. A restored copy is checked too.
+//! In an upgrade from a release whose limits hold only within a partition, the queue stays on one and keeps its first backlog.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -11,6 +12,7 @@ use tokio::time::sleep;
 
 use super::context::{Context, MARKER, PERIOD, Queue, retry};
 use crate::report::Tally;
+use crate::upgrade::Upgrade;
 
 /// In flight, or per second. Three groups together can exceed the queue's limit.
 const OF_QUEUE: u32 = 5;
@@ -25,6 +27,9 @@ const FILL_REQUESTS: usize = 8;
 
 /// How long a backlog is kept. A purge succeeds only once a minute.
 const BACKLOG_LIFE: Duration = Duration::from_secs(12);
+
+/// In seconds. A backlog that is never replaced must outlast the longest run.
+const RETENTION: &str = "1209600";
 
 /// Enough to visit every partition several times.
 const RESTORED_RECEIVES: usize = 10;
@@ -50,8 +55,10 @@ impl Limit {
                 &[("VisibilityTimeout", &LEASE.as_secs().to_string())],
             )
             .await?;
-        set(&mut queue, &[(SPREAD, WIDE.to_owned())]).await?;
-        fill(&mut queue).await?;
+        if has_exact_limits(context) {
+            set(&mut queue, &[(SPREAD, WIDE.to_owned())]).await?;
+            fill(&mut queue).await?;
+        }
         let per_group = format!("{option}PerGroup");
         set(
             &mut queue,
@@ -62,6 +69,14 @@ impl Limit {
             ],
         )
         .await?;
+        if !has_exact_limits(context) {
+            set(
+                &mut queue,
+                &[("MessageRetentionPeriod", RETENTION.to_owned())],
+            )
+            .await?;
+            fill(&mut queue).await?;
+        }
         Ok(queue)
     }
 
@@ -117,7 +132,9 @@ impl Limit {
         let (mut window, mut tally, url) = (Window::new(self), self.tally(), queue.url.clone());
         let replace = async || {
             sleep(BACKLOG_LIFE).await;
-            self.replace_backlog(context, &url).await.ok();
+            if has_exact_limits(context) {
+                self.replace_backlog(context, &url).await.ok();
+            }
         };
         let step = async || window.receive(context, &mut queue, &mut tally).await;
         tokio::join!(
@@ -150,6 +167,11 @@ impl Limit {
             Self::Rate => Duration::from_secs(count.saturating_sub(size).into()) / size,
         }
     }
+}
+
+fn has_exact_limits(context: &Context<'_>) -> bool {
+    let upgrade = context.session.plan.upgrade.as_ref();
+    upgrade.is_none_or(Upgrade::has_exact_limits)
 }
 
 async fn set(queue: &mut Queue, attributes: &[(&str, String)]) -> anyhow::Result<()> {

@@ -1,4 +1,4 @@
-//! The timeline as SVG: three charts with one time axis, and the faults as bands across them.
+//! The timeline as SVG: three charts with one time axis, and the faults and steps as bands across them.
 
 use super::html::{escape, number};
 use super::summary::Report;
@@ -11,6 +11,7 @@ const RIGHT: f64 = 984.0;
 const TOP: f64 = 30.0;
 const BOTTOM: f64 = 160.0;
 const HEIGHT: f64 = 182.0;
+const STEP_WIDTH_MIN: f64 = 2.0;
 
 /// With more faults than this, their names do not fit in two rows above the bands, and their gaps get a logarithmic scale.
 const LABELS_MAX: usize = 16;
@@ -162,7 +163,8 @@ impl Chart<'_> {
 
     fn bands(&self) -> String {
         let mut svg = String::new();
-        for (record, rise) in self.report.faults.iter().zip([5.0, 17.0].iter().cycle()) {
+        let has_labels = self.report.faults_only().count() <= LABELS_MAX;
+        for (record, rise) in self.report.faults_only().zip([5.0, 17.0].iter().cycle()) {
             let (x, name) = (self.x(record.began_ms), record.fault.name());
             let width = (self.x(record.ended_ms) - x).max(0.5);
             svg += &format!(
@@ -171,13 +173,23 @@ impl Chart<'_> {
                 escape(&record.victims),
                 record.gap_ms
             );
-            if self.report.faults.len() <= LABELS_MAX {
+            if has_labels {
                 svg += &format!(
                     "<text x=\"{:.1}\" y=\"{}\" text-anchor=\"middle\">{name}</text>",
                     x + width / 2.0,
                     TOP - rise
                 );
             }
+        }
+        for record in self.report.steps() {
+            let (x, name) = (self.x(record.began_ms), record.fault.name());
+            svg += &format!(
+                "<rect class=\"step {name}\" x=\"{x:.1}\" y=\"{TOP}\" width=\"{:.1}\" height=\"{}\"><title>{name}: {}; gap {} ms</title></rect>",
+                (self.x(record.ended_ms) - x).max(STEP_WIDTH_MIN),
+                BOTTOM - TOP,
+                escape(&record.victims),
+                record.gap_ms
+            );
         }
         svg
     }

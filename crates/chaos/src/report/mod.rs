@@ -10,6 +10,7 @@ mod rules;
 mod summary;
 mod tally;
 mod timeline;
+mod upgrade;
 
 pub(crate) use findings::Findings;
 pub use findings::{Check, Traffic, Violation};
@@ -19,3 +20,4 @@ pub use page::page;
 pub use summary::{Report, Verdict};
 pub(crate) use tally::Tally;
 pub use timeline::{Point, Timeline};
+pub use upgrade::UpgradeSummary;

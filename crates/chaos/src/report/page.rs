@@ -1,6 +1,7 @@
 //! The report as one self-contained HTML page, without scripts.
 
 use super::chart::charts;
+use super::gaps::FaultRecord;
 use super::html::{escape, number, table};
 use super::summary::{Report, Verdict};
 use crate::plan::Rules;
@@ -19,6 +20,7 @@ pub fn page(report: &Report) -> String {
             "<h2>Timeline</h2>\n<p class=\"hint\">Shaded bands are faults. Sends stop before the end, while the queues are drained.</p>\n{}",
             charts(report)
         ),
+        upgrade(report),
         gaps(report),
         checks(report),
         errors(report),
@@ -105,6 +107,17 @@ fn violations(report: &Report) -> String {
     )
 }
 
+fn upgrade(report: &Report) -> String {
+    let Some(upgrade) = &report.upgrade else {
+        return String::new();
+    };
+    let hint = format!(
+        "{}. On the timeline, upgrades are blue, rollbacks orange and the finalization green.",
+        escape(&upgrade.describe())
+    );
+    section("Upgrade", &hint, true, &records("Step", report.steps()))
+}
+
 fn gaps(report: &Report) -> String {
     let rows = report.gaps.iter().map(|gaps| {
         let at = |value: Option<u64>| value.map_or_else(|| "–".to_owned(), number);
@@ -164,16 +177,22 @@ fn checks(report: &Report) -> String {
 }
 
 fn faults(report: &Report) -> String {
-    let mut shown: Vec<_> = report.faults.iter().collect();
+    let mut shown: Vec<_> = report.faults_only().collect();
     shown.sort_by_key(|it| std::cmp::Reverse(it.gap_ms));
     shown.truncate(FAULT_ROWS_MAX);
     shown.sort_by_key(|it| it.began_ms);
-    let hint = match shown.len() < report.faults.len() {
+    let hint = match shown.len() < report.faults_only().count() {
         true => format!("The {FAULT_ROWS_MAX} with the longest gaps."),
         false => String::new(),
     };
+    let table = records("Fault", shown.iter().copied());
+    section("Faults", &hint, !shown.is_empty(), &table)
+}
+
+/// A table of faults or steps, with this heading for their kind.
+fn records<'a>(kind: &str, shown: impl Iterator<Item = &'a FaultRecord>) -> String {
     let seconds = |ms: u64| format!("{:.1}", ms as f64 / 1e3);
-    let rows = shown.iter().map(|it| {
+    let rows = shown.map(|it| {
         let (class, effect) = if it.took_effect {
             ("", "yes")
         } else {
@@ -192,18 +211,17 @@ fn faults(report: &Report) -> String {
             ],
         )
     });
-    let table = table(
+    table(
         [
             "#Start, s",
-            "Fault",
+            kind,
             "Target",
             "#Length, s",
             "Took effect",
             "#Gap, ms",
         ],
         rows,
-    );
-    section("Faults", &hint, !shown.is_empty(), &table)
+    )
 }
 
 fn errors(report: &Report) -> String {

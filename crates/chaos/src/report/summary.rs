@@ -9,6 +9,7 @@ use super::findings::{Check, Findings, Traffic, Violation};
 use super::gaps::{FaultLog, FaultRecord, Gaps};
 use super::rules::NAMED_RULES;
 use super::timeline::Timeline;
+use super::upgrade::UpgradeSummary;
 use crate::plan::{Fault, Plan, Rules};
 use crate::session::{Session, millis};
 
@@ -50,13 +51,15 @@ pub struct Report {
     pub topics_skipped: Option<String>,
     /// Why `--faults all` had no power cuts.
     pub power_cut_skipped: Option<String>,
+    /// The upgrade; `None` for a run without one.
+    pub upgrade: Option<UpgradeSummary>,
     /// The result for each rule.
     pub checks: Vec<Check>,
     /// The first violations of each rule.
     pub violations: Vec<Violation>,
     /// The failover gaps by kind of fault.
     pub gaps: Vec<Gaps>,
-    /// Every fault.
+    /// Every fault, and every step of an upgrade.
     pub faults: Vec<FaultRecord>,
     /// The failed sends by error code.
     pub send_errors: BTreeMap<String, u64>,
@@ -107,6 +110,7 @@ impl Report {
             traffic,
             topics_skipped: findings.topics_skipped,
             power_cut_skipped: None,
+            upgrade: None,
             checks,
             violations: findings.violations,
             gaps,
@@ -141,10 +145,20 @@ impl Report {
         }
     }
 
+    /// The steps of the upgrade, in order.
+    pub fn steps(&self) -> impl Iterator<Item = &FaultRecord> {
+        self.faults.iter().filter(|record| record.fault.is_step())
+    }
+
+    /// The faults without those steps.
+    pub(super) fn faults_only(&self) -> impl Iterator<Item = &FaultRecord> {
+        self.faults.iter().filter(|record| !record.fault.is_step())
+    }
+
     /// What a run that passed has shown.
     pub fn conclusion(&self) -> String {
         let sent = self.traffic.sent;
-        let effective = self.faults.iter().filter(|it| it.took_effect);
+        let effective = self.faults_only().filter(|it| it.took_effect);
         let (observed, injected): (Vec<_>, Vec<_>) =
             effective.partition(|it| it.fault == Fault::External);
         match (injected.len(), observed.len()) {

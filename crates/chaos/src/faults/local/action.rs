@@ -7,6 +7,7 @@ use rustix::process::Signal;
 
 use super::damage::Damage;
 use crate::plan::Fault;
+use crate::upgrade::Step;
 
 /// The latency of a slow link in each direction, in ms.
 const LINK_DELAY_MS: RangeInclusive<u64> = 50..=400;
@@ -32,6 +33,7 @@ pub enum Action {
     SlowDisk { delay_ms: u64 },
     FullDisk,
     ClockJump { offset_ms: i64 },
+    Step(Step),
 }
 
 /// Which traffic of its victims a partition drops.
@@ -69,7 +71,8 @@ impl Action {
             | Fault::Command
             | Fault::External
             | Fault::All
-            | Fault::None => {
+            | Fault::None
+            | Fault::Step(_) => {
                 anyhow::bail!("a local cluster does not support it")
             }
         })

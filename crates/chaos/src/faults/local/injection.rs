@@ -36,6 +36,9 @@ impl Injector for LocalCluster {
         if let Err(error) = self.decommission_lost().await {
             return Ok(Some(format!("cannot decommission a wiped node: {error:#}")));
         }
+        if let Err(error) = self.check_replaced().await {
+            return Ok(Some(format!("{error:#}")));
+        }
         Ok(match status::health(self).await {
             Err(error) => Some(format!("{error:#}")),
             Ok(health) => health.problem().or_else(|| {
@@ -54,6 +57,7 @@ impl Injector for LocalCluster {
     async fn choose(&mut self, fault: Fault, rng: &mut Rng) -> anyhow::Result<String> {
         match fault {
             Fault::Combined => self.choose_combination(rng).await,
+            Fault::Step(_) => self.choose_step(),
             _ => self.choose_single(fault, rng).await,
         }
     }
@@ -211,7 +215,7 @@ impl LocalCluster {
             Action::ClockJump { offset_ms } => {
                 server.inject(&format!("clock-jump {offset_ms}")).await?
             }
-            Action::Damage(_) | Action::Restart | Action::Router(_) => {}
+            Action::Damage(_) | Action::Restart | Action::Router(_) | Action::Step(_) => {}
         }
         Ok(())
     }
@@ -229,6 +233,7 @@ impl LocalCluster {
             Action::Damage(damage) => self.damage(damage, nodes).await,
             Action::PowerCut => self.volume()?.cut_power().await,
             Action::Restart => self.restart_in_turn().await,
+            Action::Step(step) => self.take_step(step).await,
             Action::Router(signal) => {
                 self.router.stop(signal).await?;
                 self.router.start().map(drop)

@@ -71,6 +71,11 @@ pub struct Flags {
     #[arg(long, help_heading = LOCAL, value_name = "ADDRESS:PORT", conflicts_with_all = remote_flags())]
     pub listen: Option<SocketAddr>,
 
+    /// Start the cluster with this earlier `hikyaku` binary. Between the faults, upgrade it to the running binary one
+    /// process at a time, roll it back, upgrade it again and finalize. The run continues until that is complete.
+    #[arg(long, help_heading = LOCAL, value_name = "OLD_BINARY", conflicts_with_all = remote_flags())]
+    pub upgrade_from: Option<PathBuf>,
+
     /// Test this SQS endpoint instead of a local cluster. Credentials come from `AWS_ACCESS_KEY_ID` and
     /// `AWS_SECRET_ACCESS_KEY`, from web identity, or from the profile named by `AWS_PROFILE`.
     #[arg(long, help_heading = ENDPOINT, value_name = "URL", value_parser = NonEmptyStringValueParser::new())]
@@ -144,6 +149,7 @@ impl Flags {
             rules: self.rules,
             max_gap: self.max_gap,
             faults: self.faults()?,
+            upgrade: None,
         })
     }
 
@@ -334,6 +340,8 @@ mod tests {
                 "cannot be used with",
             ),
             ("--endpoint-url u --nodes 3", "cannot be used with"),
+            ("--endpoint-url u --upgrade-from old", "cannot be used with"),
+            ("--faults upgrade", "invalid value"),
         ] {
             let error = faults(line).unwrap_err();
             assert!(error.contains(cause), "{line}: {error}");
@@ -354,6 +362,7 @@ mod tests {
         for (target, others) in [
             ("--nodes 3", &not_local[..]),
             ("--listen 127.0.0.1:9324", &not_local),
+            ("--upgrade-from old", &not_local),
             ("--endpoint-url u --helm-release r", &of_commands),
             ("--endpoint-url u --inject c", &of_release),
         ] {

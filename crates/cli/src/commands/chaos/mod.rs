@@ -13,7 +13,9 @@ use clap::Args;
 pub use flags::InvalidFlags;
 use flags::{Flags, Format, names};
 use hikyaku_chaos::report::{Verdict, page};
-use hikyaku_chaos::{Event, Fault, Injection, Plan, REQUEST_TIMEOUT, Release, Report, Target};
+use hikyaku_chaos::{
+    Event, Fault, Injection, Plan, REQUEST_TIMEOUT, Release, Report, Target, Upgrade,
+};
 use hikyaku_client::{SqsConnector, profile};
 use std::cell::RefCell;
 use std::fs::{self, OpenOptions};
@@ -46,6 +48,7 @@ impl Chaos {
         let mut plan = flags.plan()?;
         flags.report.as_deref().map(check_writable).transpose()?;
         let report = run_on(Builder::new_multi_thread().worker_threads(THREADS), async {
+            plan_upgrade(flags, &mut plan).await?;
             let power_cut_skipped = skip_impossible_power_cut(flags, &mut plan).await?;
             let target = target(flags, &plan).await?;
             let report = execute(&plan, target).await?;
@@ -69,6 +72,24 @@ impl Chaos {
             Verdict::Inconclusive => ExitCode::from(EXIT_INCONCLUSIVE),
         })
     }
+}
+
+/// Adds the upgrade of `--upgrade-from`, and removes from `--faults all` what the old binary cannot survive.
+async fn plan_upgrade(flags: &Flags, plan: &mut Plan) -> anyhow::Result<()> {
+    let Some(path) = &flags.upgrade_from else {
+        return Ok(());
+    };
+    let upgrade = Upgrade::from_binary(path, flags.nodes.into()).await;
+    let upgrade = upgrade.with_context(|| format!("cannot upgrade from {}", path.display()))?;
+    if plan.faults.contains(&Fault::Damage) && !upgrade.detects_damage() {
+        let version = &upgrade.old_version;
+        let reason = format!("version {version} does not detect the fault damage");
+        ensure!(!flags.faults.contains(&Fault::Damage), "{reason}");
+        plan.faults.retain(|fault| *fault != Fault::Damage);
+        note(&format!("Skipping a fault: {reason}"));
+    }
+    plan.upgrade = Some(upgrade);
+    Ok(())
 }
 
 /// Removes the power cut from `--faults all` if it is impossible here, and returns the reason.

@@ -15,6 +15,9 @@ pub fn render(report: &Report) -> String {
     if !report.gaps.is_empty() {
         parts.push(gaps(report).text(true, Style::new()));
     }
+    if report.steps().next().is_some() {
+        parts.push(steps(report).text(true, Style::new()));
+    }
     for violation in &report.violations {
         let operations = violation
             .operations
@@ -46,6 +49,9 @@ fn overview(report: &Report) -> Table {
     let mut page = Table::page();
     let mut line = |name: &str, text: String| page.row([name, &text]);
     line("target", report.target.clone());
+    if let Some(upgrade) = &report.upgrade {
+        line("upgrade", upgrade.describe());
+    }
     line("seed", report.seed.to_string());
     line(
         "messages",
@@ -88,6 +94,19 @@ fn checks(report: &Report) -> Table {
             check.rule.to_owned(),
             check.checked.to_string(),
             check.result(),
+        ]);
+    }
+    table
+}
+
+fn steps(report: &Report) -> Table {
+    let mut table = Table::new(&["STEP", "TARGET", "START", "GAP"]);
+    for step in report.steps() {
+        table.row([
+            step.fault.name(),
+            step.victims.clone(),
+            format!("{:.1} s", step.began_ms as f64 / 1e3),
+            format!("{} ms", step.gap_ms),
         ]);
     }
     table
