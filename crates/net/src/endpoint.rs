@@ -19,7 +19,7 @@ use crate::tls::{client_config, system_roots};
 /// Why an endpoint cannot be used.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EndpointError {
-    /// Not a URL of a service.
+    /// Not a URL of a service. What precedes an `@` is masked.
     #[error(
         "{0:?} is not a valid endpoint: expected http://HOST:PORT or https://HOST:PORT without a path"
     )]
@@ -45,6 +45,17 @@ pub struct Endpoint {
 impl Endpoint {
     /// Reads a URL. `ca` is a file of certificates to trust instead of the system's.
     pub fn parse(url: &str, ca: Option<&Path>) -> Result<Self, EndpointError> {
+        Self::with_roots(url, || roots(ca))
+    }
+
+    /// Reads a URL, and calls `roots` for the certificates to trust if it needs TLS.
+    pub fn with_roots(
+        url: &str,
+        roots: impl FnOnce() -> Result<RootCertStore, EndpointError>,
+    ) -> Result<Self, EndpointError> {
+        if let Some((_, rest)) = url.rsplit_once('@') {
+            return Err(EndpointError::Url(format!("****@{rest}")));
+        }
         let invalid = || EndpointError::Url(url.to_owned());
         let uri: Uri = url.parse().map_err(|_| invalid())?;
         let is_tls = match uri.scheme() {
@@ -57,7 +68,7 @@ impl Endpoint {
         let own_port = if is_tls { 443 } else { 80 };
         let port = uri.port_u16().unwrap_or(own_port);
         let with_port = format!("{host}:{port}");
-        // Refuses a user and an invalid port, which the URI's parts do not show.
+        // Refuses an invalid port, which the URI's parts do not show.
         let given = uri.authority().map_or("", |authority| authority.as_str());
         let is_plain = given == host || given == with_port;
         if !is_plain || uri.path() != "/" || uri.query().is_some() {
@@ -74,7 +85,7 @@ impl Endpoint {
             .to_owned();
         let tls = if is_tls {
             let name = ServerName::try_from(host.clone()).map_err(|_| invalid())?;
-            Some((Arc::new(client_config(roots(ca)?)).into(), name))
+            Some((Arc::new(client_config(roots()?)).into(), name))
         } else {
             None
         };
@@ -154,11 +165,22 @@ mod tests {
             "http://",
             "http://localhost/queue",
             "http://localhost/?x=1",
-            "http://user:password@localhost",
             "http://localhost:99999",
         ] {
             let refused = Endpoint::parse(url, None).err();
             assert_eq!(refused, Some(EndpointError::Url(url.to_owned())));
+        }
+    }
+
+    #[test]
+    fn credentials_are_rejected_and_not_shown() {
+        for url in [
+            "http://user:password@localhost",
+            "user:pass@word@localhost",
+            "http://user:1#password@localhost",
+        ] {
+            let masked = EndpointError::Url("****@localhost".to_owned());
+            assert_eq!(Endpoint::parse(url, None).err(), Some(masked));
         }
     }
 

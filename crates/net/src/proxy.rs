@@ -1,14 +1,18 @@
 //! Tunnels through an HTTP proxy.
 
 use std::error::Error;
-use std::io;
+use std::{env, io};
 
 use http::Uri;
 use hyper_util::client::legacy::connect::HttpConnector;
 use hyper_util::client::legacy::connect::proxy::Tunnel;
 use hyper_util::client::proxy::matcher::Matcher;
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::net::TcpStream;
 use tower::ServiceExt;
+
+/// What is escaped in `USER:PASSWORD`. Existing escapes remain.
+const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'%').remove(b':');
 
 /// The proxy for HTTPS, if any, and its exceptions.
 #[derive(Debug)]
@@ -17,12 +21,18 @@ pub struct HttpsProxy(Matcher);
 impl HttpsProxy {
     /// From `HTTPS_PROXY`, `ALL_PROXY` and `NO_PROXY`, in upper or lower case.
     pub fn from_environment() -> Self {
-        Self(Matcher::from_env())
+        let [https, all, exceptions] = ["HTTPS_PROXY", "ALL_PROXY", "NO_PROXY"].map(|name| {
+            let value = env::var(name).or_else(|_| env::var(name.to_lowercase()));
+            value.unwrap_or_default()
+        });
+        let builder = Matcher::builder().https(escape_credentials(&https));
+        Self(builder.all(escape_credentials(&all)).no(exceptions).build())
     }
 
     /// From values such as those variables have. An empty `url` names no proxy.
     pub fn new(url: &str, exceptions: &str) -> Self {
-        Self(Matcher::builder().https(url).no(exceptions).build())
+        let builder = Matcher::builder().https(escape_credentials(url));
+        Self(builder.no(exceptions).build())
     }
 
     /// Opens a tunnel to the host of an `https` URL; `None` if that is reached directly.
@@ -53,6 +63,37 @@ impl HttpsProxy {
                         .join(": "),
                 ))
             }
+        }
+    }
+}
+
+/// The library ends a password at its first `@`, `/`, `?` or `#`, and takes a part of it for the host, which errors show.
+fn escape_credentials(url: &str) -> String {
+    let Some((start, host)) = url.rsplit_once('@') else {
+        return url.to_owned();
+    };
+    let (scheme, credentials) = start.split_once("://").unwrap_or(("http", start));
+    let credentials = utf8_percent_encode(credentials, ESCAPED);
+    format!("{scheme}://{credentials}@{host}")
+}
+
+#[cfg(test)]
+mod tests {
+    use http::Uri;
+
+    use super::HttpsProxy;
+
+    #[test]
+    fn a_password_may_contain_delimiters() {
+        let destination = Uri::from_static("https://issuer.test");
+        for url in [
+            "http://u:a%40b%2Fc%23@proxy.test:3128",
+            "http://u:a@b/c#@proxy.test:3128",
+            "u:a@b/c#@proxy.test:3128",
+        ] {
+            let proxy = HttpsProxy::new(url, "").0.intercept(&destination).unwrap();
+            assert_eq!(proxy.uri().to_string(), "http://proxy.test:3128/");
+            assert_eq!(proxy.basic_auth().unwrap(), "Basic dTphQGIvYyM=");
         }
     }
 }
