@@ -30,7 +30,7 @@ impl<'a> Destination<'a> {
 
     pub(crate) fn is_fifo(self) -> bool {
         let (Self::Queue { name: text, .. } | Self::QueueUrl(text) | Self::Topic(text)) = self;
-        text.ends_with(".fifo")
+        text.trim_end_matches('/').ends_with(".fifo")
     }
 }
 
@@ -53,5 +53,10 @@ mod tests {
             assert_eq!(Destination::parse(text), destination);
             assert_eq!(destination.is_fifo(), is_fifo);
         }
+    }
+
+    #[test]
+    fn the_url_of_a_fifo_queue_may_end_with_a_slash() {
+        assert!(Destination::parse("https://host/1/a.fifo/").is_fifo());
     }
 }

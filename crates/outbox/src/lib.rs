@@ -32,6 +32,8 @@ mod session;
 mod unwritten;
 mod wire;
 
+#[doc(hidden)]
+pub use database::parsers;
 pub use database::{
     ConnectError, Database, DatabaseError, DatabaseUrlError, TableName, TableNameError,
 };

@@ -9,15 +9,34 @@ use zeroize::Zeroizing;
 use super::error::DatabaseUrlError;
 
 /// Connection parameters by libpq's keywords.
-pub(super) type Keywords = BTreeMap<String, Zeroizing<String>>;
+pub type Keywords = BTreeMap<String, Zeroizing<String>>;
+
+/// The keywords whose values may contain `password=`. No error or log shows them.
+const UNSHOWN: [&str; 3] = ["options", "password", "sslpassword"];
 
 /// Reads a URL, `KEYWORD=VALUE` pairs, or the name of a database.
-pub(super) fn parse(text: &str) -> Result<Keywords, DatabaseUrlError> {
-    match text.split_once("://") {
-        Some(("postgres" | "postgresql", rest)) => parse_url(rest),
-        _ if is_name(text) => Ok([("dbname".to_owned(), text.to_owned().into())].into()),
-        _ => parse_pairs(text).ok_or(DatabaseUrlError::Form),
+pub fn parse(text: &str) -> Result<Keywords, DatabaseUrlError> {
+    let keywords = match text.split_once("://") {
+        Some(("postgres" | "postgresql", rest)) => parse_url(rest)?,
+        _ if is_name(text) => Keywords::from([("dbname".to_owned(), text.to_owned().into())]),
+        _ => parse_pairs(text).ok_or(DatabaseUrlError::Form)?,
+    };
+    // After an empty value or a wrong separator, the password would become part of a host or user, and be logged.
+    for (keyword, value) in &keywords {
+        if !UNSHOWN.contains(&keyword.as_str()) && has_password_pair(value) {
+            return Err(DatabaseUrlError::Part(format!(
+                "the value of `{keyword}` contains `password=`: check for an empty value, a wrong separator or an \
+                 unescaped @ before it"
+            )));
+        }
     }
+    Ok(keywords)
+}
+
+fn has_password_pair(value: &str) -> bool {
+    const PAIR: &[u8] = b"password=";
+    let mut windows = value.as_bytes().windows(PAIR.len());
+    windows.any(|window| window.eq_ignore_ascii_case(PAIR))
 }
 
 fn is_name(text: &str) -> bool {
@@ -111,7 +130,15 @@ fn take_until(
     characters: &mut Chars<'_>,
     is_terminator: impl Fn(char) -> bool,
 ) -> (Zeroizing<String>, bool) {
-    let mut value = Zeroizing::new(String::with_capacity(characters.as_str().len()));
+    // A string that grows would leave copies that are not wiped.
+    let mut is_escaped = false;
+    let end = characters.as_str().find(|character: char| {
+        let is_end = !is_escaped && is_terminator(character);
+        is_escaped = !is_escaped && character == '\\';
+        is_end
+    });
+    let capacity = end.unwrap_or(characters.as_str().len());
+    let mut value = Zeroizing::new(String::with_capacity(capacity));
     while let Some(character) = characters.next() {
         match character {
             '\\' => value.push(characters.next().unwrap_or('\\')),
@@ -123,7 +150,7 @@ fn take_until(
 }
 
 /// A section of a service file, unless it is absent or malformed. The first of a repeated keyword counts.
-pub(super) fn service(file: &str, name: &str) -> Option<Keywords> {
+pub fn service(file: &str, name: &str) -> Option<Keywords> {
     let lines = file.lines().map(str::trim);
     let mut lines = lines.filter(|line| !line.is_empty() && !line.starts_with('#'));
     let heading = format!("[{name}]");
@@ -141,7 +168,7 @@ pub(super) fn service(file: &str, name: &str) -> Option<Keywords> {
 }
 
 /// The first password in a password file for a host, port, database and user.
-pub(super) fn password(file: &str, login: [&str; 4]) -> Option<Zeroizing<String>> {
+pub fn password(file: &str, login: [&str; 4]) -> Option<Zeroizing<String>> {
     file.lines().find_map(|line| {
         let mut characters = line.chars();
         let matches = login.iter().all(|expected| {
@@ -180,6 +207,31 @@ mod tests {
         ] {
             assert_eq!(parse(url).unwrap(), parse(pairs).unwrap());
         }
+    }
+
+    #[test]
+    fn a_password_does_not_become_part_of_another_value() {
+        for (text, keyword) in [
+            ("host= password=secret", "`host`"),
+            ("host=h;user=u;Password=secret", "`host`"),
+            ("postgres://h?user=me@server&password=secret", "`host`"),
+            (
+                "postgres://h/d?sslmode=require?password=secret",
+                "`sslmode`",
+            ),
+        ] {
+            let error = parse(text).unwrap_err().to_string();
+            assert!(error.contains(keyword), "{error}");
+            assert!(!error.contains("secret"), "{error}");
+        }
+        assert!(parse("password='password=1' options='-c app.password=1'").is_ok());
+    }
+
+    #[test]
+    fn a_value_takes_no_memory_for_the_text_after_it() {
+        let keywords = parse(&format!(r"user=a\ b dbname={}", "d".repeat(1_000))).unwrap();
+        assert_eq!(keywords["user"].as_str(), "a b");
+        assert!(keywords["user"].capacity() < 100);
     }
 
     #[test]

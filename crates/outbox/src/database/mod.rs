@@ -11,6 +11,7 @@ mod error;
 mod layout;
 mod lock;
 mod options;
+pub mod parsers;
 mod statements;
 mod store;
 mod table;

@@ -2,6 +2,7 @@
 
 use std::error::Error;
 use std::net::IpAddr;
+use std::num::NonZeroU16;
 use std::path::{Path, PathBuf};
 
 use tokio_postgres::Config;
@@ -124,6 +125,15 @@ pub(super) fn parse(
     text: &str,
     variable: impl Fn(&str) -> Option<String>,
 ) -> Result<Options, DatabaseUrlError> {
+    parse_with(text, variable, Path::exists)
+}
+
+/// As [`parse`], with `exists` to look for default files. Reads a file only if a variable leads to it.
+pub(super) fn parse_with(
+    text: &str,
+    variable: impl Fn(&str) -> Option<String>,
+    exists: fn(&Path) -> bool,
+) -> Result<Options, DatabaseUrlError> {
     let in_home = |file: &str| variable("HOME").map(|home| Path::new(&home).join(file));
     let mut given = conninfo::parse(text)?;
     let default =
@@ -149,14 +159,14 @@ pub(super) fn parse(
     let requires_tls = take(&mut keywords, "requiressl").is_some_and(|value| value == "1");
     let [mode, roots, certificate, key] =
         ["sslmode", "sslrootcert", "sslcert", "sslkey"].map(|keyword| take(&mut keywords, keyword));
-    let existing = |file: &str| in_home(file).filter(|path| path.exists());
+    let existing = |file: &str| in_home(file).filter(|path| exists(path));
     let existing_name = |file: &str| existing(file).map(|path| path.display().to_string());
     let mode = mode.or_else(|| requires_tls.then(|| "require".to_owned()));
     let certificate = certificate.or_else(|| existing_name(".postgresql/postgresql.crt"));
     let key = key
         .or_else(|| existing_name(".postgresql/postgresql.key").filter(|_| certificate.is_some()));
     let passfile = take(&mut keywords, "passfile").map(PathBuf::from);
-    let hosts = hosts(&mut keywords)?;
+    let hosts = hosts(&mut keywords, exists)?;
     Ok(Options {
         config: driver_config(&keywords)?,
         hosts,
@@ -174,7 +184,10 @@ fn take(keywords: &mut Keywords, keyword: &str) -> Option<String> {
         .map(|value| value.as_str().to_owned())
 }
 
-fn hosts(keywords: &mut Keywords) -> Result<Vec<Host>, DatabaseUrlError> {
+fn hosts(
+    keywords: &mut Keywords,
+    exists: fn(&Path) -> bool,
+) -> Result<Vec<Host>, DatabaseUrlError> {
     let lists = ["host", "hostaddr", "port"].map(|keyword| take(keywords, keyword));
     let [names, addresses, ports] = lists.each_ref().map(|list| {
         list.iter()
@@ -191,7 +204,7 @@ fn hosts(keywords: &mut Keywords) -> Result<Vec<Host>, DatabaseUrlError> {
         return Err(invalid("port"));
     }
     let [packaged, upstream] = SOCKET_DIRECTORIES;
-    let directory = if Path::new(packaged).exists() {
+    let directory = if exists(Path::new(packaged)) {
         packaged
     } else {
         upstream
@@ -211,7 +224,9 @@ fn hosts(keywords: &mut Keywords) -> Result<Vec<Host>, DatabaseUrlError> {
                 .transpose()
                 .map_err(|_| invalid("hostaddr"))?,
             port: port
-                .map_or(Ok(DEFAULT_PORT), str::parse)
+                .map_or(Ok(DEFAULT_PORT), |port| {
+                    port.parse::<NonZeroU16>().map(NonZeroU16::get)
+                })
                 .map_err(|_| invalid("port"))?,
         });
     }
@@ -349,6 +364,7 @@ mod tests {
             ("x@h/d", AtSign),
             ("h?ssl=1", Part("unknown option `ssl`".to_owned())),
             ("h:x", Part("invalid value for option `port`".to_owned())),
+            ("h:0", Part("invalid value for option `port`".to_owned())),
             ("h?sslmode=on", SslMode("on".to_owned())),
             ("h?sslmode=verify-ca", NoRoots),
             ("h?sslmode=require&sslrootcert=system", WeakMode),
