@@ -48,7 +48,8 @@ impl FromStr for Location {
         }
         let (bucket, prefix) = rest.split_once('/').unwrap_or((rest, ""));
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
-        if bucket.is_empty() || !bucket.bytes().all(is_allowed) {
+        // In a request's URL, `.` and `..` would vanish, and the prefix would name the bucket.
+        if matches!(bucket, "" | "." | "..") || !bucket.bytes().all(is_allowed) {
             return Err(format!(
                 "{EXPECTED}, with a bucket of letters, digits, `.`, `_` and `-`"
             ));
@@ -220,6 +221,7 @@ mod tests {
             "S3:bucket",
             "s3://",
             "s3://a b/c",
+            "s3://./backups",
             "https://host/bucket",
             "s3://b/x/../y",
         ] {
