@@ -7,19 +7,23 @@ use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use anyhow::Context as _;
+use rand::SeedableRng;
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
-use rand::{RngExt, SeedableRng};
+use rustix::time::{ClockId, clock_gettime};
 
+use crate::corpus::Corpus;
+use crate::coverage::{self, Coverage};
 use crate::memory::peak_of;
-use crate::mutate::mutate;
 use crate::target::{Judge, Seen, Target};
 
-/// How many inputs are kept to be mutated further: the target's own, and those with a new outcome.
-const MOST_KEPT: usize = 4_096;
+/// How many inputs share one pass over all coverage counters, and one reading of the CPU time.
+const BATCH_SIZE: usize = 100;
+
+/// How many outcomes count as new. There is no end to them, because errors repeat parts of the input.
+const OUTCOMES_MAX: usize = 4_096;
 
 /// An input that takes this long does not come to an end.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -27,10 +31,23 @@ const TIMEOUT: Duration = Duration::from_secs(60);
 /// When a run ends.
 #[derive(Debug, Clone, Copy)]
 pub enum Budget {
-    /// After this time.
+    /// After this much CPU time of the process.
     Time(Duration),
     /// After this many mutated inputs.
     Inputs(usize),
+}
+
+/// Executes the inputs of a target, and tells which of them do something new.
+struct Executor<'a> {
+    target: &'a Target,
+    judge: Judge,
+    /// Holds the current input.
+    file: File,
+    coverage: Coverage<'static>,
+    /// The feedback of an executable without instrumentation.
+    outcomes: HashSet<(bool, u64)>,
+    executions: Arc<AtomicUsize>,
+    accepted: usize,
 }
 
 /// Tries inputs until the budget is spent and says how it went. Each is in the file while it is tried, after its length,
@@ -38,46 +55,105 @@ pub enum Budget {
 ///
 /// # Panics
 /// When an input fails.
-pub fn run(target: &Target, budget: Budget, seed: u64, file: &Path) -> anyhow::Result<()> {
-    let file = File::create(file)?;
-    let started_inputs = Arc::new(AtomicUsize::new(0));
-    abort_when_stuck(Arc::clone(&started_inputs));
-    let mut judge = (target.judge)();
-    let mut random = StdRng::seed_from_u64(seed);
-    let mut kept = (target.seeds)();
-    let seeds = kept.len();
-    let (mut kinds, mut accepted) = (HashSet::new(), 0);
-    let start = Instant::now();
-    for executions in 0.. {
-        started_inputs.fetch_add(1, Ordering::Relaxed);
-        let is_spent = match budget {
-            Budget::Time(time) => start.elapsed() >= time,
-            Budget::Inputs(inputs) => executions >= seeds + inputs,
-        };
-        if executions >= seeds && is_spent {
-            let (name, kinds) = (target.name, kinds.len());
-            println!(
-                "{name:20} {executions:>11} executions, {accepted:>10} accepted, {seeds:>3} seeds, \
-                 {kinds:>5} kinds of outcome"
-            );
-            break;
-        }
-        let is_seed = executions < seeds;
-        let input = if is_seed {
-            kept[executions].clone()
-        } else {
-            next(&mut random, &kept, seeds, target.words)
-        };
-        file.write_all_at(&[&input.len().to_le_bytes(), &*input].concat(), 0)?;
-        let (seen, _) = attempt(target, &mut judge, &input);
+pub fn run(
+    target: &Target,
+    mut corpus: Corpus,
+    budget: Budget,
+    seed: u64,
+    file: &Path,
+) -> anyhow::Result<()> {
+    let mut executor = Executor {
+        target,
+        judge: (target.judge)(),
+        file: File::create(file)?,
+        coverage: Coverage::new(coverage::counters()),
+        outcomes: HashSet::new(),
+        executions: Arc::default(),
+        accepted: 0,
+    };
+    abort_when_stuck(Arc::clone(&executor.executions));
+    for input in corpus.seeds() {
+        executor.select(vec![input.clone()])?;
         // A seed that is refused tests nothing.
-        assert!(seen.accepted || !is_seed, "it must be accepted");
-        accepted += u64::from(seen.accepted);
-        if kinds.insert((seen.accepted, seen.kind)) && !is_seed && kept.len() < MOST_KEPT {
-            kept.push(input);
+        assert_eq!(
+            executor.accepted,
+            executor.executions(),
+            "it must be accepted"
+        );
+    }
+    for input in executor.select(corpus.saved()?)? {
+        corpus.add(input)?;
+    }
+    let mut random = StdRng::seed_from_u64(seed);
+    let mut mutated = 0;
+    loop {
+        let size = match budget {
+            Budget::Time(time) if cpu_time()? < time => BATCH_SIZE,
+            Budget::Inputs(inputs) if mutated < inputs => BATCH_SIZE.min(inputs - mutated),
+            Budget::Time(_) | Budget::Inputs(_) => break,
+        };
+        mutated += size;
+        let batch = (0..size).map(|_| corpus.mutation(&mut random, target.words));
+        for input in executor.select(batch.collect())? {
+            corpus.add(input)?;
         }
     }
+    executor.report(corpus.size());
     Ok(())
+}
+
+impl Executor<'_> {
+    /// Executes a batch, again while it reaches unwatched counters, and returns the inputs that did something new.
+    fn select(&mut self, batch: Vec<Vec<u8>>) -> anyhow::Result<Vec<Vec<u8>>> {
+        let mut novelties = vec![false; batch.len()];
+        loop {
+            for (input, is_new) in batch.iter().zip(&mut novelties) {
+                *is_new |= self.execute(input)?;
+            }
+            if !self.coverage.watch_reached() {
+                break;
+            }
+        }
+        let selected = batch
+            .into_iter()
+            .zip(novelties)
+            .filter(|(_, is_new)| *is_new);
+        Ok(selected.map(|(input, _)| input).collect())
+    }
+
+    /// Whether the input has new coverage or, without instrumentation, a new outcome.
+    fn execute(&mut self, input: &[u8]) -> anyhow::Result<bool> {
+        self.executions.fetch_add(1, Ordering::Relaxed);
+        let record = [&input.len().to_le_bytes()[..], input].concat();
+        self.file.write_all_at(&record, 0)?;
+        self.coverage.reset();
+        let (seen, _) = attempt(self.target, &mut self.judge, input);
+        self.accepted += usize::from(seen.accepted);
+        if self.coverage.is_instrumented() {
+            return Ok(self.coverage.collect());
+        }
+        Ok(self.outcomes.len() < OUTCOMES_MAX && self.outcomes.insert((seen.accepted, seen.kind)))
+    }
+
+    fn executions(&self) -> usize {
+        self.executions.load(Ordering::Relaxed)
+    }
+
+    fn report(&self, corpus_size: usize) {
+        let (name, executions, accepted) = (self.target.name, self.executions(), self.accepted);
+        let coverage = if self.coverage.is_instrumented() {
+            format!("{:>5} edges covered", self.coverage.edges())
+        } else {
+            "no coverage instrumentation".to_owned()
+        };
+        println!(
+            "{name:24} {executions:>11} executions, {accepted:>10} accepted, corpus of {corpus_size:>5}, {coverage}"
+        );
+    }
+}
+
+fn cpu_time() -> anyhow::Result<Duration> {
+    Ok(Duration::try_from(clock_gettime(ClockId::ProcessCPUTime))?)
 }
 
 /// Ends the process once the count has not changed for [`TIMEOUT`].
@@ -114,16 +190,4 @@ pub fn attempt(target: &Target, judge: &mut Judge, input: &[u8]) -> (Seen, usize
         "{bytes} bytes of memory for {length} bytes, more than {bound}"
     );
     (seen, bytes)
-}
-
-/// The next input: a change of one that had an outcome of its own, one time in three of a seed.
-fn next(random: &mut StdRng, kept: &[Vec<u8>], seeds: usize, words: &[&str]) -> Vec<u8> {
-    let mut choose = || {
-        let is_seed = random.random_ratio(1, 3);
-        let chosen = if is_seed { &kept[..seeds] } else { kept }.choose(random);
-        chosen.expect("a target has seeds")
-    };
-    let (mut input, other) = (choose().clone(), choose());
-    mutate(random, &mut input, other, words);
-    input
 }

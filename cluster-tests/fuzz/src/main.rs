@@ -1,28 +1,33 @@
 //! A fuzzer for every reader of bytes from outside.
 //!
 //! A target is one such reader with some inputs that it must accept. Mutations of them are tried one
-//! after the other; those with an outcome not seen before join the inputs to mutate. An input fails
+//! after the other; those with new coverage join the corpus of inputs to mutate. Only `cluster-tests/fuzz/build`
+//! adds the instrumentation for that; in other builds, those with an outcome not seen before join it. An input fails
 //! when its reader panics, does not come to an end, takes more memory than the input pays for, or
 //! breaks what the target says of all inputs: that what is read comes back when it is written, that no
 //! changed request has a valid signature.
 //!
-//! Each target runs in a process of its own, which ends with the first input that fails. The same seed gives the
-//! same inputs in the same order; an input that failed is kept in a file, which is all that is needed to see
-//! it fail again.
+//! Each target runs in a process of its own, which ends with the first input that fails. Without instrumentation, the
+//! same seed gives the same inputs in the same order; an input that failed is kept in a file, which is all that is
+//! needed to see it fail again.
 //!
 //! ```sh
-//! cargo run --profile fuzz -p hikyaku-fuzz -- --seconds 600 sigv4     # ten minutes for each target named so
-//! cargo run --profile fuzz -p hikyaku-fuzz -- --replay FILE sqs_json  # one input again
+//! fuzzer=$(cluster-tests/fuzz/build)
+//! "$fuzzer" --seconds 600 --corpus target/corpus sigv4  # ten CPU minutes for each target named so
+//! "$fuzzer" --replay FILE sqs_json                      # one input again
 //! ```
 
 #![expect(clippy::print_stdout, reason = "a test tool: its output is its result")]
 
+mod corpus;
 mod course;
+mod coverage;
 mod memory;
 mod mutate;
 mod target;
 mod targets;
 
+use std::ffi::OsStr;
 use std::path::PathBuf;
 use std::process::{Command, ExitCode, Stdio};
 use std::sync::Mutex;
@@ -32,6 +37,7 @@ use std::{env, fs, thread};
 use anyhow::{Context as _, bail};
 use clap::Parser;
 
+use corpus::Corpus;
 use course::Budget;
 use target::Target;
 use targets::TARGETS;
@@ -41,7 +47,7 @@ use targets::TARGETS;
 struct Arguments {
     /// Parts of the names of the targets to run; all, if there is none.
     names: Vec<String>,
-    /// How long each target runs, in seconds.
+    /// How long each target runs, in seconds of its own CPU time.
     #[arg(long, env = "HIKYAKU_FUZZ_SECONDS", default_value_t = 1)]
     seconds: u64,
     /// Ends each target after this many mutated inputs instead, so that a run is the same on any machine.
@@ -56,6 +62,9 @@ struct Arguments {
     /// The directory where inputs that failed are kept.
     #[arg(long, default_value = "fuzz-failures")]
     keep: PathBuf,
+    /// A directory in which each target saves its corpus, and from which the next run continues.
+    #[arg(long, value_name = "DIRECTORY")]
+    corpus: Option<PathBuf>,
     /// Tries the bytes of this file, and nothing else.
     #[arg(long)]
     replay: Option<PathBuf>,
@@ -91,7 +100,10 @@ fn main() -> anyhow::Result<ExitCode> {
     }
     let seed = arguments.seed.unwrap_or_else(rand::random);
     if arguments.alone {
-        course::run(only(&chosen)?, arguments.budget(), seed, &arguments.keep)?;
+        let target = only(&chosen)?;
+        let directory = arguments.corpus.as_ref().map(|root| root.join(target.name));
+        let corpus = Corpus::new((target.seeds)(), directory);
+        course::run(target, corpus, arguments.budget(), seed, &arguments.keep)?;
         return Ok(ExitCode::SUCCESS);
     }
     let failed = run_all(&arguments, &chosen, seed)?;
@@ -102,11 +114,14 @@ fn main() -> anyhow::Result<ExitCode> {
 /// Runs each target in a process of its own, several at a time; how many failed.
 fn run_all(arguments: &Arguments, targets: &[&Target], seed: u64) -> anyhow::Result<usize> {
     let budget = match arguments.budget() {
-        Budget::Time(time) => format!("{} s", time.as_secs()),
+        Budget::Time(time) => format!("{} CPU seconds", time.as_secs()),
         Budget::Inputs(inputs) => format!("{inputs} inputs"),
     };
     println!("{} targets, {budget} each, seed {seed}", targets.len());
-    fs::create_dir_all(&arguments.keep)?;
+    for directory in arguments.corpus.iter().chain([&arguments.keep]) {
+        fs::create_dir_all(directory)
+            .with_context(|| format!("cannot create {}", directory.display()))?;
+    }
     let jobs = match arguments.jobs {
         Some(jobs) => jobs.max(1),
         None => thread::available_parallelism()?.get(),
@@ -132,9 +147,12 @@ fn run_all(arguments: &Arguments, targets: &[&Target], seed: u64) -> anyhow::Res
 fn survives(target: &Target, arguments: &Arguments, seed: u64) -> anyhow::Result<bool> {
     let name = target.name;
     let file = arguments.keep.join(format!("{name}-{seed}"));
-    let status = Command::new(env::current_exe()?)
+    let program = env::current_exe()?;
+    let corpus = arguments.corpus.iter();
+    let status = Command::new(&program)
         .args(["--alone", "--seconds", &arguments.seconds.to_string()])
         .args(arguments.inputs.map(|inputs| format!("--inputs={inputs}")))
+        .args(corpus.flat_map(|directory| [OsStr::new("--corpus"), directory.as_os_str()]))
         .args(["--seed", &seed.to_string(), "--keep"])
         .args([file.as_os_str(), name.as_ref()])
         .stdin(Stdio::null())
@@ -145,9 +163,9 @@ fn survives(target: &Target, arguments: &Arguments, seed: u64) -> anyhow::Result
     }
     let bytes = course::last_input(&file)?;
     fs::write(&file, &bytes)?;
-    let file = file.display();
+    let (program, file) = (program.display(), file.display());
     println!("FAILED {name}: {status}\n  bytes: {}", bytes.escape_ascii());
-    println!("  again: cargo run --profile fuzz -p hikyaku-fuzz -- --replay {file} {name}");
+    println!("  again: {program} --replay {file} {name}");
     Ok(false)
 }
 

@@ -57,7 +57,8 @@ impl Seen {
     }
 }
 
-fn hash(value: impl Hash) -> u64 {
+/// The same number for the same value, in every run.
+pub fn hash(value: impl Hash) -> u64 {
     let mut hasher = DefaultHasher::new();
     value.hash(&mut hasher);
     hasher.finish()

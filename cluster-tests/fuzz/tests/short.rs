@@ -1,4 +1,4 @@
-//! The fuzzer itself: it runs all targets, and it repeats a single input.
+//! The fuzzer itself: it runs all targets, continues from a saved corpus, and repeats a single input.
 
 #![expect(
     clippy::print_stdout,
@@ -29,6 +29,28 @@ fn every_target_survives() {
     for target in String::from_utf8_lossy(&listed).lines() {
         assert!(text.contains(&format!("{target} ")), "{target} did not run");
     }
+}
+
+#[test]
+fn a_run_continues_from_the_saved_corpus() {
+    let scratch = tempfile::tempdir().expect("a scratch directory");
+    let directory = scratch.path().display().to_string();
+    let executions = |inputs: &str| {
+        let flags = ["--keep", &directory, "--corpus", &directory, "--seed", "1"];
+        let output = fuzz(&[&flags[..], &["--inputs", inputs, "names"]].concat());
+        assert!(output.status.success());
+        let text = String::from_utf8_lossy(&output.stdout).into_owned();
+        assert!(text.contains("no coverage instrumentation"));
+        let (start, _) = text.split_once(" executions").expect("a report");
+        let count = start.rsplit(' ').next().expect("a last word");
+        count.parse::<usize>().expect("a number")
+    };
+    let seeds = executions("0");
+    assert_eq!(executions("250"), seeds + 250);
+    let saved = fs::read_dir(scratch.path().join("names")).expect("the target's corpus");
+    let saved = saved.count();
+    assert!(saved > 0);
+    assert_eq!(executions("0"), seeds + saved);
 }
 
 #[test]

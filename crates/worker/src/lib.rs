@@ -41,3 +41,5 @@ pub mod watchdog;
 pub use error::WorkerError;
 pub use options::{InvalidOptions, Options};
 pub use run::run;
+#[doc(hidden)]
+pub use service::split_url;

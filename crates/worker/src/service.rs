@@ -169,13 +169,19 @@ impl Handler for Caller<'_> {
     async fn stop(&mut self) {}
 }
 
+/// Splits a URL into that of its server, and its path with the query. Public only for `cluster-tests/fuzz`.
+pub fn split_url(url: &str) -> Option<(String, Uri)> {
+    let uri: Uri = url.parse().ok()?;
+    let server = format!("{}://{}", uri.scheme()?, uri.authority()?);
+    let query = uri
+        .query()
+        .map(|query| format!("?{query}"))
+        .unwrap_or_default();
+    Some((server, format!("{}{query}", uri.path()).parse().ok()?))
+}
+
 fn parse(url: &str) -> Result<(Endpoint, Uri), InvalidOptions> {
-    let uri: Uri = url.parse().map_err(|_| InvalidOptions::Url)?;
-    let (scheme, authority) = uri
-        .scheme()
-        .zip(uri.authority())
-        .ok_or(InvalidOptions::Url)?;
-    let server = format!("{scheme}://{authority}");
+    let (server, target) = split_url(url).ok_or(InvalidOptions::Url)?;
     // The loader of the system's CAs skips a file that it cannot use.
     let file = env::var_os("SSL_CERT_FILE");
     let with_file = file.map(|it| Endpoint::parse(&server, Some(Path::new(&it))));
@@ -186,12 +192,7 @@ fn parse(url: &str) -> Result<(Endpoint, Uri), InvalidOptions> {
         EndpointError::Url(_) => InvalidOptions::Url,
         EndpointError::Ca(..) | EndpointError::NoRoots(_) => InvalidOptions::NoRoots,
     })?;
-    let query = uri
-        .query()
-        .map(|query| format!("?{query}"))
-        .unwrap_or_default();
-    let target = format!("{}{query}", uri.path()).parse();
-    Ok((endpoint, target.map_err(|_| InvalidOptions::Url)?))
+    Ok((endpoint, target))
 }
 
 /// Sends a request and discards the response's body. `status` is set even if that body never ends.

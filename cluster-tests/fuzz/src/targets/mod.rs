@@ -15,6 +15,7 @@ mod metadata_restore;
 mod metadata_topics;
 mod names;
 mod policies;
+mod postgres;
 mod publications;
 mod queue;
 mod queue_options;
@@ -23,6 +24,7 @@ mod queue_timers;
 mod queue_topics;
 mod requests;
 mod schedules;
+mod service_urls;
 mod sigv4;
 mod snapshots;
 mod sns_corpus;
@@ -69,4 +71,6 @@ pub const TARGETS: &[Target] = &[
     frames::OPENINGS,
     snapshots::PIECES,
     handler_responses::RESPONSES,
+    postgres::CONNECTIONS,
+    service_urls::URLS,
 ];
