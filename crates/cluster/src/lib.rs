@@ -74,6 +74,7 @@ pub use limits::background::BackgroundLoad;
 pub use limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
 pub use limits::creations::Creation;
 pub use limits::fair_queue::{FairQueue, NoTurn, Turn};
+pub use limits::log_limit::LogLimit;
 pub use limits::refusals::{Refusals, Shortage};
 pub use limits::rejections::LimitRejections;
 pub use limits::scheduler::{BYTES_PER_COST, Work};

@@ -14,7 +14,6 @@ mod commands;
 pub mod costs;
 pub mod cpu_bound;
 mod firing;
-mod log_limit;
 mod plan_cache;
 pub mod policies;
 pub mod ports;

@@ -214,6 +214,11 @@ impl BodyMemory {
         }
     }
 
+    /// Whose share the permits count towards.
+    pub(crate) fn tenant(&self) -> Option<TenantId> {
+        self.holder.map(|holder| holder.tenant)
+    }
+
     pub(crate) const fn response_bytes_max(&self) -> usize {
         self.response_bytes_max
     }

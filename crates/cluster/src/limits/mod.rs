@@ -5,6 +5,7 @@ pub mod background;
 pub mod body_memory;
 pub mod creations;
 pub mod fair_queue;
+pub mod log_limit;
 pub mod memory_budget;
 pub mod refusals;
 pub mod rejections;

@@ -41,6 +41,7 @@ use tokio::time::Instant;
 use crate::clock::millis;
 use crate::consumer::Consumer;
 use crate::limits::body_memory::BodyMemory;
+use crate::limits::log_limit::LogLimit;
 use crate::partition::{Delivered, NoRoom, PartitionHandle, is_probe};
 use crate::ports::Entropy;
 use crate::router::leader_table::GroupRoute;
@@ -83,6 +84,7 @@ pub struct Router {
     /// The memory of the listener for clients. A node without one uses `unlimited`.
     body_memory: OnceLock<BodyMemory>,
     unlimited: BodyMemory,
+    dropped_log_limit: LogLimit,
 }
 
 impl Router {
@@ -107,6 +109,7 @@ impl Router {
             in_flight: InFlight::default(),
             body_memory: OnceLock::new(),
             unlimited: BodyMemory::unlimited(),
+            dropped_log_limit: LogLimit::default(),
         };
         (router, waiting)
     }
@@ -370,6 +373,15 @@ impl Router {
                 match find_room(&response, memory, request.room_bytes, room_bytes).await {
                     Ok(()) => remote_attempt(response, memory),
                     Err(NoRoom { bytes }) => {
+                        if let Some(tenant) = memory.tenant()
+                            && self.dropped_log_limit.allows(tenant)
+                        {
+                            tracing::warn!(
+                                %tenant,
+                                "dropped the response to a receive, because unread responses fill the tenant's share \
+                                 of limits.bodies_bytes; its messages may stay hidden until their visibility timeout"
+                            );
+                        }
                         // If the leader has returned a part, the partition has forgotten the rest, which waits for its timeout.
                         self.return_unread(UnreadReceive {
                             partition,

@@ -19,7 +19,7 @@ use std::sync::atomic::AtomicU64;
 
 use hikyaku_aws::error::AwsError;
 use hikyaku_aws::network::Network;
-use hikyaku_cluster::Node;
+use hikyaku_cluster::{LogLimit, Node};
 use hikyaku_metadata::TenantId;
 use hikyaku_records::Records;
 
@@ -31,7 +31,6 @@ use self::queue_access::QueueAccess;
 use self::signer::{EnvelopeSigner, SigningKeys};
 use crate::bus_plan::BusPlan;
 use crate::firing::counters::Firing;
-use crate::log_limit::LogLimit;
 use crate::plan_cache::PlanCache;
 use crate::policies::PolicyCache;
 use crate::ports::Ports;
