@@ -14,6 +14,9 @@ const CACHED_BYTES_MAX: usize = 64 << 20;
 /// What an eviction leaves. It visits every plan, so it makes room for many.
 const RETAINED_BYTES_MAX: usize = CACHED_BYTES_MAX / 8 * 7;
 
+/// Plans of deleted topics and buses are dropped whenever the cache has doubled, from this size on.
+const FIRST_EVICTION_BYTES: usize = 256 << 10;
+
 /// A plan: a topic or a bus in parsed form.
 pub trait Cacheable: Sized {
     /// Parses it; `None` if it is deleted.
@@ -32,6 +35,7 @@ pub struct PlanCache<P>(Mutex<Cached<P>>);
 struct Cached<P> {
     plans: HashMap<QueueId, Arc<P>>,
     bytes: usize,
+    next_eviction_bytes: usize,
 }
 
 impl<P> Default for PlanCache<P> {
@@ -39,6 +43,7 @@ impl<P> Default for PlanCache<P> {
         Self(Mutex::new(Cached {
             plans: HashMap::new(),
             bytes: 0,
+            next_eviction_bytes: FIRST_EVICTION_BYTES,
         }))
     }
 }
@@ -51,7 +56,7 @@ impl<P: Cacheable> PlanCache<P> {
         }
         let plan = Arc::new(P::build(catalogue, id)?);
         let mut cached = self.lock();
-        if cached.bytes > CACHED_BYTES_MAX {
+        if cached.bytes > cached.next_eviction_bytes {
             cached.evict(catalogue);
         }
         cached.bytes += plan.bytes();
@@ -89,6 +94,7 @@ impl<P: Cacheable> Cached<P> {
             self.plans.remove(&id);
         }
         self.bytes = self.plans.values().map(|plan| plan.bytes()).sum();
+        self.next_eviction_bytes = (2 * self.bytes).clamp(FIRST_EVICTION_BYTES, CACHED_BYTES_MAX);
     }
 }
 
