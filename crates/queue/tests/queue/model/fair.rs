@@ -1,6 +1,8 @@
 //! The model's fair queues: every flight of every message is written down, and added up when asked.
 //! Each priority has its own groups.
 
+use std::collections::BTreeSet;
+
 use hikyaku_queue::{Name, QuietCounts};
 
 use super::flights::{Flights, Group};
@@ -93,11 +95,13 @@ impl Queue {
             .map(|it| (it.name, it.message_group.clone()))
             .collect();
         let before = std::mem::replace(&mut self.fair[priority].flying, flying.clone());
-        for (_, key) in before.iter().filter(|it| !flying.contains(it)) {
-            self.note(priority, now, key, -1);
-        }
-        for (_, key) in flying.iter().filter(|it| !before.contains(it)) {
-            self.note(priority, now, key, 1);
+        if before != flying {
+            for (flights, others, change) in [(&before, &flying, -1), (&flying, &before, 1)] {
+                let others: BTreeSet<_> = others.iter().collect();
+                for (_, key) in flights.iter().filter(|flight| !others.contains(flight)) {
+                    self.note(priority, now, key, change);
+                }
+            }
         }
         let mut groups = std::mem::take(&mut self.fair[priority].groups);
         groups.retain(|group| self.of_group(priority, &group.key).next().is_some());
