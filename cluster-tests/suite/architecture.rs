@@ -230,7 +230,7 @@ fn every_member_keeps_the_workspace_lints() {
 }
 
 #[test]
-fn only_the_binding_of_aws_lc_may_be_unsafe() {
+fn only_the_bindings_of_aws_lc_and_of_coverage_counters_may_be_unsafe() {
     let lint = concat!("unsafe", "_code");
     let mut exempt = Vec::new();
     walk(&root(), &mut |path| {
@@ -239,10 +239,12 @@ fn only_the_binding_of_aws_lc_may_be_unsafe() {
             exempt.push(path.to_owned());
         }
     });
-    assert_eq!(
-        exempt,
-        [root().join("crates/delivery/src/topics/signing_key/aws_lc.rs")]
-    );
+    exempt.sort();
+    let bindings = [
+        "cluster-tests/fuzz/src/coverage.rs",
+        "crates/delivery/src/topics/signing_key/aws_lc.rs",
+    ];
+    assert_eq!(exempt, bindings.map(|file| root().join(file)));
 }
 
 #[test]
