@@ -34,8 +34,16 @@ impl ForgottenTime {
         }
     }
 
-    /// Another node joins the cluster. From now on any nodes may be those of a group, as many as there
-    /// were at the beginning.
+    /// Each group is on so many of the nodes, instead of on all that there were at the beginning.
+    #[must_use]
+    pub fn with_replication(self, replication: usize) -> Self {
+        Self {
+            replication,
+            ..self
+        }
+    }
+
+    /// Another node joins the cluster. From now on it may be one of those of a group.
     pub fn joined(&mut self, node: &'static str, at: Duration) {
         let spans = vec![(at, at + self.hears_within)];
         self.forgotten.insert(node, spans);

@@ -5,18 +5,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
-use futures_util::future::{OptionFuture, join, try_join};
+use futures_util::future::{LocalBoxFuture, OptionFuture, join, try_join};
 use hikyaku_chaos::history::{History, lines};
 use hikyaku_chaos::recorder::{Recorder, Target};
 use hikyaku_chaos::workload::Consumption;
-use hikyaku_cluster_tests::applied_entries::AppliedEntries;
 use hikyaku_cluster_tests::requests::queue_arn;
 use hikyaku_cluster_tests::workload::{Client, Production, Progress};
 use serde_json::json;
 use tokio::task::JoinSet;
 use turmoil::Sim;
 
-use super::options::{self, workload};
+use super::options::workload;
 use super::queue_owners::{self, DeadLetterOwner};
 use super::queues::{Dialer, Kind, create_queue, full_name};
 use super::topics;
@@ -75,13 +74,13 @@ pub struct Work {
 pub type RecorderSlot = Arc<OnceLock<Recorder>>;
 
 /// Adds the clients' host to a simulation; their recorder is set when they begin.
-/// The servers' wall clocks differ by at most `clock_bound_ms`. `options` has what the workload of queue options needs.
+/// The servers' wall clocks differ by at most `clock_bound_ms`. `options` is the workload of queue options.
 pub fn start(
     sim: &mut Sim<'_>,
     servers: &[&'static str],
     work: Work,
     clock_bound_ms: u64,
-    options: Option<(options::client::Client, u64, AppliedEntries)>,
+    options: Option<LocalBoxFuture<'static, workload::Scheduled>>,
 ) -> RecorderSlot {
     let slot = RecorderSlot::default();
     let recorder = Arc::clone(&slot);
@@ -95,7 +94,6 @@ pub fn start(
             }
         };
         let recorded = try_join(run(dialer.clone(), work, recorder.clone()), topics);
-        let options = options.map(|(client, seed, applied)| workload::run(client, seed, applied));
         let (recorded, scheduled) = join(recorded, OptionFuture::from(options)).await;
         recorded?;
         // The machines sleep for long, which no call in the history may span.

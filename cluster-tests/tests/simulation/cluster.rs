@@ -1,17 +1,20 @@
 //! Nodes of the product on simulated disks, clocks and networks.
 //!
 //! Three or five of them bootstrap the cluster; another may join, and one of the first may leave. The seed
-//! draws their faults. At the end all faults are over, and every replica of a group must have the same state.
+//! draws their settings, a subset of the features and a subset of the faults. At the end all faults are over, and every replica of a group must have the same state.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
+use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::FutureExt;
 use hikyaku_chaos::history::{History, Mark, lines};
 use hikyaku_cluster_tests::forgotten_time::ForgottenTime;
 use hikyaku_cluster_tests::replay;
+use hikyaku_metadata::Feature;
 use hikyaku_storage::{CrashKind, Operation, SimDisk};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
@@ -21,12 +24,14 @@ use super::clients::{self, DeadLetters, Spread};
 use super::faults::{Change, Fault, FaultPlan, Faults, Frequency};
 use super::machine::{Ended, Machine};
 use super::options::client::Client;
+use super::options::workload;
 use super::ports::{MachineClocks, Slept};
 use super::queues::{Dialer, Kind};
 use super::runner::{FIRED, Outcome};
 use super::site::{HOSTS, Site, Topology, host, simulation};
 use super::tenants::Load;
-use super::{bit_rot, replicas};
+use super::variation::{self, one_of};
+use super::{bit_rot, rare_paths, replicas};
 
 /// When set, what the replicas applied is written to this file, a command a line.
 const ENTRIES: &str = "HIKYAKU_ENTRIES";
@@ -82,31 +87,32 @@ const BREAKING: [Operation; 5] = [
     Operation::Create,
 ];
 
-/// Elections take seconds here; the faults span several of them.
-const FAULT_PLAN: FaultPlan = FaultPlan {
-    begin_ms: 1_000..16_000,
-    faults: &[
-        often(Fault::ProcessDeath, 0..3, 100..5_000),
-        often(Fault::PowerCut, 1..3, 100..5_000),
-        often(Fault::Restart, 0..2, 4_000..9_000),
-        often(Fault::Pause, 0..2, 500..6_000),
-        often(Fault::Hold, 0..4, 50..4_000),
-        often(Fault::Cut, 0..4, 50..4_000),
-        often(Fault::WallClock, 0..4, 1_000..5_000),
-        often(Fault::Sleep, 0..2, 1..2),
-        often(Fault::FullDisk, 0..2, 500..5_000),
-        often(Fault::BrokenDisk, 0..2, 100..3_000),
-        often(Fault::BitRot, 0..3, 1..2),
-        often(Fault::Join, 0..2, 1..2),
-        often(Fault::Leave, 0..2, 1..2),
-        often(Fault::OldDisk, 0..2, 7_000..16_000),
-        often(Fault::SlowLinks, 0..2, 2_000..8_000),
-        often(Fault::SlowDisk, 0..3, 2_000..8_000),
-        often(Fault::OneWay, 0..2, 1_000..8_000),
-        often(Fault::PartialConnectivity, 0..2, 1_000..8_000),
-        often(Fault::LostWrites, 0..2, 200..3_000),
-    ],
-};
+/// When faults begin. Elections take seconds here; the faults span several of them.
+const BEGIN_MS: std::ops::Range<u64> = 1_000..16_000;
+
+/// Each fault, and how often it happens in a run that has it.
+const FAULTS: &[Frequency] = &[
+    often(Fault::ProcessDeath, 1..3, 100..5_000),
+    often(Fault::PowerCut, 1..3, 100..5_000),
+    often(Fault::Restart, 1..2, 4_000..9_000),
+    often(Fault::Pause, 1..2, 500..6_000),
+    often(Fault::Hold, 1..4, 50..4_000),
+    often(Fault::Cut, 1..4, 50..4_000),
+    often(Fault::WallClock, 1..4, 1_000..5_000),
+    often(Fault::Sleep, 1..2, 1..2),
+    often(Fault::FullDisk, 1..2, 500..5_000),
+    often(Fault::BrokenDisk, 1..2, 100..3_000),
+    often(Fault::BitRot, 1..3, 1..2),
+    often(Fault::Join, 1..2, 1..2),
+    often(Fault::Leave, 1..2, 1..2),
+    often(Fault::OldDisk, 1..2, 7_000..16_000),
+    often(Fault::SlowLinks, 1..2, 2_000..8_000),
+    often(Fault::SlowDisk, 1..3, 2_000..8_000),
+    often(Fault::OneWay, 1..2, 1_000..8_000),
+    often(Fault::PartialConnectivity, 1..2, 1_000..8_000),
+    often(Fault::LostWrites, 1..2, 200..3_000),
+    often(Fault::AimedCrash, 2..7, 12_000..12_001),
+];
 
 const fn often(
     fault: Fault,
@@ -146,18 +152,39 @@ pub fn run(
     spread: Spread,
     dead_letters: Option<DeadLetters>,
 ) -> Outcome {
-    let site = Arc::new(Site::new(topology));
+    // Cases with the same seed would otherwise have the same settings and faults.
+    let case = format!("{topology:?} {kind:?} {spread:?} {dead_letters:?}");
+    let seed = BuildHasherDefault::<DefaultHasher>::default().hash_one((seed, case));
+    let mut rng = StdRng::seed_from_u64(!seed);
+    let encrypts = rng.random_bool(0.2);
+    let site = Arc::new(variation::site(
+        seed,
+        Topology {
+            encrypts,
+            ..topology
+        },
+    ));
+    let has_topics = rng.random();
+    // That workload spreads a queue over three partitions.
+    let has_options = rng.random_bool(0.7) && site.config.cluster.partitions >= 3;
+    println!("features encryption: {encrypts}, topics: {has_topics}, options: {has_options}");
     site.tenants.set_load(Load::SendAndReceive);
     let work = clients::Work {
         kind,
         spread,
         dead_letters,
-        has_topics: true,
+        has_topics,
         messages_per_producer: MESSAGES_PER_PRODUCER,
         pause: PAUSE,
     };
     let history = under_faults(seed, &site, |sim, servers, client| {
-        let options = Some((client, seed, site.applied.clone()));
+        let site = Arc::clone(&site);
+        let options = async move {
+            // It checks guarantees that earlier levels do not give.
+            site.wait_for(Feature::ExactLimits).await;
+            workload::run(client, seed, site.applied.clone()).await
+        };
+        let options = has_options.then(|| options.boxed_local());
         clients::start(sim, servers, work, CLOCK_BOUND_MS, options)
     });
     if let Some(file) = std::env::var_os(ENTRIES) {
@@ -177,6 +204,7 @@ pub fn under_faults(
 ) -> History {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut sim = simulation(seed, LONGEST_RUN);
+    sim.set_max_message_latency(Duration::from_millis(one_of(&mut rng, [3, 15, 15, 30])));
     let topology = site.topology;
     let servers = &HOSTS[..topology.spare() as usize];
     let slept = Slept::default();
@@ -191,7 +219,11 @@ pub fn under_faults(
     let client = Client::new(Dialer::new(servers), slept.clone(), site.operator.clone());
     let slot = start_clients(&mut sim, servers, client);
     let (founders, others) = servers.split_at(topology.founders as usize);
-    let mut faults = Faults::of(seed, &FAULT_PLAN, founders, others);
+    let plan = FaultPlan {
+        begin_ms: BEGIN_MS,
+        faults: &draw_faults(&mut rng, topology),
+    };
+    let mut faults = Faults::of(seed, &plan, founders, others);
     let place = RefCell::new(Place::new(
         machines,
         Arc::clone(site),
@@ -238,11 +270,27 @@ pub fn under_faults(
         println!("{FIRED}{fault:?} {times}");
     }
     println!("{FIRED}ReplicasCompared {compared}");
+    if !topology.encrypts {
+        println!("{FIRED}Finalize {}", u8::from(site.finalize_at.is_some()));
+    }
     let mut history = clients::history(&slot);
     // The clients' host starts with the simulation, and its recorder with it.
     history.marks.extend(place.memory.marks());
     history.marks.extend(place.gone);
     history
+}
+
+/// A subset of the faults. A small one lets the cluster get far between them, and a large one makes them overlap.
+fn draw_faults(rng: &mut StdRng, topology: Topology) -> Vec<Frequency> {
+    let share = one_of(rng, [0.25, 0.5, 0.75]);
+    let mut faults = FAULTS.to_vec();
+    for Frequency { fault, times, .. } in &mut faults {
+        let is_survivable = topology.replication >= 3 || !fault.needs_intact_majority();
+        if !rng.random_bool(share) || !is_survivable {
+            *times = 0..1;
+        }
+    }
+    faults
 }
 
 impl Place {
@@ -253,9 +301,11 @@ impl Place {
         slot: clients::RecorderSlot,
         rng: StdRng,
     ) -> Self {
+        let founders = &HOSTS[..site.topology.founders as usize];
+        let replication = site.topology.replication.into();
         Self {
             machines,
-            memory: ForgottenTime::new(&HOSTS[..site.topology.founders as usize], HEARS_WITHIN),
+            memory: ForgottenTime::new(founders, HEARS_WITHIN).with_replication(replication),
             site,
             slept,
             slot,
@@ -283,6 +333,9 @@ impl Place {
         let machines = self.machines.values();
         let here = machines.filter(|it| self.joined || it.number() <= self.site.topology.founders);
         let here: Vec<&Machine> = here.map(|machine| &**machine).collect();
+        if self.site.finalize_at.is_some() && self.site.finalized.get().is_none() {
+            return Err("the cluster is not finalized".to_owned());
+        }
         replicas::missing(&here, &self.site)?;
         self.site.tenants.all_delivered()
     }
@@ -360,6 +413,10 @@ impl Place {
             Change::Ends(Fault::OneWay | Fault::PartialConnectivity) => {
                 self.set_blocked(machine.number(), |_| (false, false))
             }
+            Change::Begins(Fault::AimedCrash) => {
+                println!("fault {now:?} at {}", rare_paths::aim_crash(&mut self.rng));
+            }
+            Change::Ends(Fault::AimedCrash) => rare_paths::end_oldest_aim(),
             Change::Begins(Fault::Join) => return self.join(now),
             Change::Begins(Fault::Leave) if self.leaver().is_none() => {
                 // Enough nodes for all replicas must be left.
@@ -420,9 +477,13 @@ impl Place {
             if aborted.is_none() && ended.is_none() {
                 continue;
             }
-            println!("fault {now:?} {server} ended: {aborted:?} {ended:?}");
+            let crash = match aborted.is_some() && self.rng.random() {
+                true => CrashKind::PowerCut,
+                false => CrashKind::ProcessDeath,
+            };
+            println!("fault {now:?} {server} ended: {aborted:?} {ended:?} {crash:?}");
             sim.crash(server);
-            self.killed(server, CrashKind::ProcessDeath, now);
+            self.killed(server, crash, now);
             if ended != Some(Ended::Left) {
                 faults.start_again(server, sim.elapsed() + AWAY);
             }

@@ -42,7 +42,7 @@ const PAUSE: Duration = Duration::from_millis(20);
 const LONGEST_RUN: Duration = Duration::from_secs(180);
 
 /// Only the disk and the network take time here, so the faults are short.
-const FAULT_PLAN: FaultPlan = FaultPlan {
+const FAULT_PLAN: FaultPlan<'static> = FaultPlan {
     begin_ms: 50..4_000,
     faults: &[
         Frequency {

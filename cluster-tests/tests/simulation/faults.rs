@@ -61,9 +61,19 @@ pub enum Fault {
     /// A server is killed, and one of its files loses what was written during the fault. It is the same server as for
     /// `BitRot`.
     LostWrites,
+    /// The next server to reach a certain step of a checkpoint, a snapshot or the like crashes there.
+    AimedCrash,
 }
 
 impl Fault {
+    /// Whether the guarantees hold under it only with at least three replicas: a majority must keep its data, or the time.
+    pub fn needs_intact_majority(self) -> bool {
+        matches!(
+            self,
+            Self::WallClock | Self::BitRot | Self::OldDisk | Self::LostWrites
+        )
+    }
+
     /// Whether it always happens to the same server within a run.
     fn has_one_victim(self) -> bool {
         matches!(
@@ -86,11 +96,11 @@ pub struct Frequency {
 
 /// Which faults a run may have.
 #[derive(Debug, Clone)]
-pub struct FaultPlan {
+pub struct FaultPlan<'a> {
     /// Faults begin in this time, counted from the start.
     pub begin_ms: Range<u64>,
     /// Each fault with its frequency.
-    pub faults: &'static [Frequency],
+    pub faults: &'a [Frequency],
 }
 
 /// What happens to a server or its machine.
@@ -141,7 +151,7 @@ impl Faults {
     /// Draws the faults of a seed for these servers and their links. `spared` servers have none of their own.
     pub fn of(
         seed: u64,
-        plan: &FaultPlan,
+        plan: &FaultPlan<'_>,
         servers: &[&'static str],
         spared: &[&'static str],
     ) -> Self {

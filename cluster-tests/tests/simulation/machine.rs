@@ -11,7 +11,7 @@ use futures_util::future::LocalBoxFuture;
 use hikyaku_cluster::{ApplyObserver, CatalogueCopy, Clock, IssuerClient, MemoryCopy, Node};
 use hikyaku_delivery::ports::Ports;
 use hikyaku_gateway::Gateway;
-use hikyaku_metadata::{Command, JoinNodeError, NodeState, SetNodeState};
+use hikyaku_metadata::{Command, FormatLevel, JoinNodeError, NodeState, SetNodeState};
 use hikyaku_raft::Net;
 use hikyaku_records::{Records, Resources};
 use hikyaku_server::run::run_on;
@@ -23,9 +23,9 @@ use tokio::sync::{mpsc, watch};
 use turmoil::Sim;
 use turmoil::net::TcpListener;
 
-use super::admin_port;
 use super::ports::{ClientListener, MachineClocks, NodeClock, SimulatedNet};
 use super::site::{Site, host};
+use super::{admin_port, rare_paths};
 
 /// Between two looks whether a node is to leave.
 const LOOK: Duration = Duration::from_millis(500);
@@ -217,7 +217,7 @@ impl Machine {
             .ok();
         let mut stop = self.stop.subscribe();
         let stop_signal = async move { drop(stop.wait_for(|stop| *stop).await) };
-        let (config, reloads) = (self.site.config(self.number), watch::channel(0).1);
+        let (config, reloads) = (self.site.config_of(self.number), watch::channel(0).1);
         let (mut restarts, is_strict) = (
             self.supervisor().watch_restarts(),
             !self.site.topology.injects_panics,
@@ -260,11 +260,29 @@ impl Machine {
         _ = stop.wait_for(|stop| *stop) => {}
         _ = node.refused() => {}
         () = self.dismiss(&node) => {}
+        () = self.finalize(&node) => {}
         () = self.site.tenants.run(&node) => {}
         () = self.site.operator.serve(&gateway) => {}
         () = run_jobs => {}
         }
         drop((gateway, node));
+        std::future::pending().await
+    }
+
+    /// Finalizes when it is time, if the cluster started at an older format level; never ends.
+    async fn finalize(&self, node: &Node) {
+        let site = &self.site;
+        while let Some(at) = site.finalize_at.filter(|_| site.finalized.get().is_none()) {
+            tokio::time::sleep(LOOK).await;
+            // Every node tries until one succeeds, which needs a response from every member.
+            if turmoil::sim_elapsed() >= Some(at)
+                && let Ok(finalization) = node.finalize(false).await
+                && finalization.level == FormatLevel::LATEST
+            {
+                let now = turmoil::sim_elapsed().unwrap_or_default();
+                site.finalized.get_or_init(|| println!("finalized {now:?}"));
+            }
+        }
         std::future::pending().await
     }
 
@@ -340,7 +358,9 @@ impl Platform for Machine {
     }
 
     fn open_disk(&self, _: &Config) -> io::Result<(Arc<dyn Disk>, Work)> {
-        Ok((self.disk(), Work::Task))
+        let disk = self.disk();
+        rare_paths::register_disk(&disk);
+        Ok((disk, Work::Task))
     }
 
     fn open_catalogue(&self, _: &Config) -> Result<Arc<dyn CatalogueCopy>, CatalogueError> {

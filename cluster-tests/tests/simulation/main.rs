@@ -1,6 +1,6 @@
 //! Servers, clients, network, disks and time in one thread, driven by one seed.
 //!
-//! A run draws its faults from the seed: when servers are killed, when the network delays
+//! A run draws its settings and faults from the seed: when servers are killed, when the network delays
 //! messages or loses them. Clients work meanwhile and write a history, which is checked. The same seed
 //! gives the same run, so a failure can be repeated. For that each run is a process of its own, in which
 //! clocks and random numbers follow the simulation, those of libraries too.
@@ -46,6 +46,7 @@ mod options;
 mod ports;
 mod queue_owners;
 mod queues;
+mod rare_paths;
 mod replicas;
 mod retry;
 mod runner;
@@ -53,6 +54,7 @@ mod scenarios;
 mod site;
 mod tenants;
 mod topics;
+mod variation;
 
 use clients::DeadLetters;
 use clients::Spread::{Changing, OfItsKind};
@@ -100,7 +102,7 @@ const CASES: &[Case] = cases! {
         |seed| cluster::run(seed, THREE, FifoByMessageGroup, OfItsKind, dead_letters(1, Moves));
     "long::three_nodes_keep_their_promises_on_dead_letters_whose_queue_is_purged_and_made_again" =>
         |seed| cluster::run(seed, THREE, Standard, OfItsKind, dead_letters(2, Ends));
-    "long::five_replicas_keep_their_promises_with_small_peer_messages" =>
+    "long::five_nodes_keep_their_promises_with_small_peer_messages" =>
         |seed| cluster::run(seed, FIVE, FifoByMessageGroup, OfItsKind, None);
     "long::backups_of_encrypted_messages_are_taken_and_restored_under_faults" =>
         backups::run;

@@ -22,6 +22,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
 use crate::arguments::Arguments;
+use crate::rare_paths;
 
 /// Set for a child: the case and its seed, `name 17`.
 const CHILD: &str = "HIKYAKU_SIMULATED";
@@ -165,13 +166,16 @@ fn child_main(cases: &[Case], child: &str) -> ExitCode {
     mad_turmoil::rand::set_rng(StdRng::seed_from_u64(seed));
     fastrand::seed(seed);
     let _clocks = mad_turmoil::time::SimClocksGuard::init();
-    if let Ok(filter) = env::var(LOG) {
-        let filter: Targets = filter.parse().expect("HIKYAKU_LOG has levels by module");
-        let log = tracing_subscriber::fmt::layer().with_timer(SimulatedTime);
-        let log = log.with_writer(std::io::stderr).with_ansi(false);
-        Registry::default().with(log.with_filter(filter)).init();
-    }
-    let history = match (case.run)(seed) {
+    let filter: Targets = env::var(LOG)
+        .map(|filter| filter.parse().expect("HIKYAKU_LOG has levels by module"))
+        .unwrap_or_default();
+    let log = tracing_subscriber::fmt::layer().with_timer(SimulatedTime);
+    let log = log.with_writer(std::io::stderr).with_ansi(false);
+    let subscriber = Registry::default().with(rare_paths::layer());
+    subscriber.with(log.with_filter(filter)).init();
+    let outcome = (case.run)(seed);
+    rare_paths::print_counts();
+    let history = match outcome {
         Outcome::History(history) => history,
         Outcome::Checked { digest } => {
             println!("{COURSE}{digest:016x}");

@@ -1,10 +1,12 @@
 //! The topology of a simulated cluster, and what its machines share.
 
 use std::net::Ipv4Addr;
+use std::path::Path;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hikyaku_cluster_tests::applied_entries::AppliedEntries;
+use hikyaku_metadata::Feature;
 use hikyaku_server::config::{Config, PeerAddress};
 use hikyaku_storage::LogConfig;
 use tempfile::NamedTempFile;
@@ -18,6 +20,7 @@ use super::operator::Operator;
 use super::queues::PORT;
 use super::tenants::Tenants;
 
+/// Of the scenarios. Runs with random faults draw their number.
 pub const PARTITIONS: u32 = 3;
 const PEER_PORT: u16 = 9325;
 
@@ -55,6 +58,8 @@ pub struct Topology {
 /// Shared by all machines of a run.
 pub struct Site {
     pub topology: Topology,
+    /// What the configurations of all nodes have in common.
+    pub config: Config,
     pub links: Links,
     pub endpoints: Endpoints,
     pub issuer: Arc<Issuer>,
@@ -64,7 +69,11 @@ pub struct Site {
     pub applied: AppliedEntries,
     /// The node that is to leave the cluster.
     pub leaver: OnceLock<u64>,
-    sealing_key: NamedTempFile,
+    /// When the operator begins to finalize; `None` if the cluster starts at the latest format level.
+    pub finalize_at: Option<Duration>,
+    /// Set once that has succeeded.
+    pub finalized: OnceLock<()>,
+    _sealing_key: NamedTempFile,
 }
 
 impl Topology {
@@ -115,6 +124,7 @@ impl Site {
         std::fs::write(&sealing_key, "0123456789abcdef".repeat(8)).expect("it has room");
         Self {
             topology,
+            config: shared_config(topology, sealing_key.path()),
             links: Links::default(),
             endpoints: Endpoints::default(),
             issuer: Arc::default(),
@@ -122,52 +132,68 @@ impl Site {
             operator: Operator::new(),
             applied: AppliedEntries::default(),
             leaver: OnceLock::new(),
-            sealing_key,
+            finalize_at: None,
+            finalized: OnceLock::new(),
+            _sealing_key: sealing_key,
         }
     }
 
     /// The configuration of a machine's node.
-    pub fn config(&self, number: u64) -> Config {
-        let (topology, mut config) = (self.topology, Config::default());
-        let address = |number| PeerAddress(format!("{}:{PEER_PORT}", host(number)));
-        config.listen.set_port(PORT);
-        config.roles.storage = number != topology.router();
-        config.cluster.peers = (1..=topology.founders).map(address).collect();
+    pub fn config_of(&self, number: u64) -> Config {
+        let mut config = self.config.clone();
+        config.roles.storage = number != self.topology.router();
         if config.roles.storage {
             config.cluster.peer_listen = Some((Ipv4Addr::UNSPECIFIED, PEER_PORT).into());
-            config.cluster.advertise = Some(address(number));
+            config.cluster.advertise = Some(peer_address(number));
         }
-        config.cluster.partitions = PARTITIONS;
-        config.cluster.replication = topology.replication;
-        // A queue is purged and made again within one storm.
-        config.cluster.cooldown_ms = Some(500);
-        config.limits.memory_bytes = 64 << 20;
-        config.limits.request_budget_ms = topology.request_budget.as_millis() as u64;
-        config.limits.stop_timeout_ms = 4_000;
-        config.raft.checkpoint_every_entries = 150;
-        config.raft.message_bytes_max = topology
-            .message_bytes
-            .unwrap_or(config.raft.message_bytes_max);
-        config.storage = LogConfig {
-            segment_bytes: 4 * topology.entry_bytes,
-            max_entry_bytes: topology.entry_bytes,
-            purge_budget_bytes: topology.purge_budget_bytes,
-            // The scrub reads all there is every few seconds.
-            scrub_bytes_per_second: 64 << 20,
-            scrub_pause_ms: 3_000,
-            ..LogConfig::small()
-        };
-        config.auth.accept_any_credentials = !topology.requires_signatures;
-        if topology.requires_signatures {
-            config.auth.keys = access_keys::keys();
-        }
-        config.auth.sealing_key_file = topology
-            .encrypts
-            .then(|| self.sealing_key.path().to_owned());
-        config.topics.allowed_networks = vec!["127.0.0.0/8".parse().expect("a valid network")];
-        config.topics.webhook_descriptors = DESCRIPTORS;
         config
     }
+
+    /// Waits for the finalization, if the cluster started without this feature.
+    pub async fn wait_for(&self, feature: Feature) {
+        let first_level = self.config.cluster.bootstrap_level;
+        while !first_level.supports(feature) && self.finalized.get().is_none() {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    }
+}
+
+fn peer_address(number: u64) -> PeerAddress {
+    PeerAddress(format!("{}:{PEER_PORT}", host(number)))
+}
+
+fn shared_config(topology: Topology, sealing_key: &Path) -> Config {
+    let mut config = Config::default();
+    config.listen.set_port(PORT);
+    config.cluster.peers = (1..=topology.founders).map(peer_address).collect();
+    config.cluster.partitions = PARTITIONS;
+    config.cluster.replication = topology.replication;
+    // A queue is purged and made again within one storm.
+    config.cluster.cooldown_ms = Some(500);
+    config.limits.memory_bytes = 64 << 20;
+    config.limits.request_budget_ms = topology.request_budget.as_millis() as u64;
+    config.limits.stop_timeout_ms = 4_000;
+    config.raft.checkpoint_every_entries = 150;
+    config.raft.message_bytes_max = topology
+        .message_bytes
+        .unwrap_or(config.raft.message_bytes_max);
+    config.storage = LogConfig {
+        segment_bytes: 4 * topology.entry_bytes,
+        max_entry_bytes: topology.entry_bytes,
+        purge_budget_bytes: topology.purge_budget_bytes,
+        // The scrub reads all there is every few seconds.
+        scrub_bytes_per_second: 64 << 20,
+        scrub_pause_ms: 3_000,
+        ..LogConfig::small()
+    };
+    config.auth.accept_any_credentials = !topology.requires_signatures;
+    if topology.requires_signatures {
+        config.auth.keys = access_keys::keys();
+    }
+    config.auth.sealing_key_file = topology.encrypts.then(|| sealing_key.to_owned());
+    config.topics.allowed_networks = vec!["127.0.0.0/8".parse().expect("a valid network")];
+    config.topics.webhook_descriptors = DESCRIPTORS;
+    config
 }
 
 /// The host of a machine.

@@ -380,6 +380,7 @@ fn node_settings(config: &Config, node: u64, cluster: Founded) -> NodeSettings {
         contacts: contacts.collect(),
         founds_groups: false,
         bootstrapped_at_latest_level: false,
+        bootstrap_level: config.cluster.bootstrap_level,
         partitions: cluster.partitions,
         limits: PartitionLimits::default(),
         memory_bytes: config.limits.memory_bytes,

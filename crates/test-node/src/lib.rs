@@ -15,7 +15,7 @@ use hikyaku_cluster::{
 };
 use hikyaku_delivery::policies::PolicyCache;
 use hikyaku_delivery::{Delivery, TopicConfig};
-use hikyaku_metadata::{JoinNode, PlacementLimits};
+use hikyaku_metadata::{FormatLevel, JoinNode, PlacementLimits};
 use hikyaku_proto::founding;
 use hikyaku_raft::{FoundingCalls, Identity, Net, Peers, RaftConfig, RaftNode};
 use hikyaku_records::Records;
@@ -70,6 +70,7 @@ impl NodeBuilder {
                 contacts: Vec::new(),
                 founds_groups: true,
                 bootstrapped_at_latest_level: true,
+                bootstrap_level: FormatLevel::LATEST,
                 announces: None,
                 replication: 3,
                 placement: PlacementLimits::default(),

@@ -20,7 +20,8 @@ use crate::clients::{CLIENTS, RecorderSlot};
 use crate::cluster::{CLOCK_BOUND_MS, under_faults};
 use crate::options::client::Client;
 use crate::runner::Outcome;
-use crate::site::{Site, Topology};
+use crate::site::Topology;
+use crate::variation;
 pub use admin::Admin;
 pub use source::back_up;
 pub use target::restore_fully;
@@ -63,7 +64,7 @@ pub fn simulate<T: 'static>(
     let (sender, result) = mpsc::channel();
     under_faults(
         seed,
-        &Arc::new(Site::new(topology)),
+        &Arc::new(variation::site(seed, topology)),
         |sim, servers, client| {
             client.slept.add(start);
             let slot = RecorderSlot::default();

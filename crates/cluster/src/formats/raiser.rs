@@ -33,6 +33,8 @@ pub struct LevelRaiser {
     pub auto_finalize: bool,
     /// Whether this node bootstrapped the cluster with this release's level.
     pub bootstraps: bool,
+    /// The level that a new cluster takes.
+    pub bootstrap_level: FormatLevel,
 }
 
 impl LevelRaiser {
@@ -64,8 +66,10 @@ impl LevelRaiser {
             self.bootstraps &= current == FormatLevel::FIRST
                 && common == FormatLevel::LATEST
                 && started.elapsed() < BOOTSTRAP_WINDOW;
-            let allowed = if self.auto_finalize || self.bootstraps {
+            let allowed = if self.auto_finalize {
                 FormatLevel::LATEST
+            } else if self.bootstraps {
+                self.bootstrap_level
             } else {
                 // Recovered metadata may be behind a level that partitions already use.
                 view.catalogue.formats().max(FormatLevel::LAST_AUTOMATIC)

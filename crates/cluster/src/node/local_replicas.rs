@@ -379,6 +379,7 @@ impl LocalReplicas {
             dissemination: Arc::clone(&self.dissemination),
             auto_finalize: self.settings.auto_finalize,
             bootstraps: self.settings.bootstrapped_at_latest_level,
+            bootstrap_level: self.settings.bootstrap_level,
         };
         let supervisor = self.view.peers.supervisor();
         Ok(vec![

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_metadata::{JoinNode, PlacementLimits};
+use hikyaku_metadata::{FormatLevel, JoinNode, PlacementLimits};
 use hikyaku_raft::{OpenGroupError, OtherCluster, Peers, ProposeError, RaftNode};
 
 use crate::encryption::wrapping::WrappingKeys;
@@ -33,6 +33,8 @@ pub struct NodeSettings {
     pub founds_groups: bool,
     /// Whether this node bootstrapped the cluster with this release's format level, before or since its last restart.
     pub bootstrapped_at_latest_level: bool,
+    /// The format level that a new cluster takes unless it encrypts. Only the simulation has another than the latest.
+    pub bootstrap_level: FormatLevel,
     /// The address and the certificate that this node announces at each start; `None` for a node that others
     /// do not reach.
     pub announces: Option<JoinNode>,

@@ -2,7 +2,7 @@
 
 use super::value::Value;
 use crate::credentials::tls::{PairFiles, PeerFiles};
-use hikyaku_metadata::{DEFAULT_REPLICATION, PlacementLimits};
+use hikyaku_metadata::{DEFAULT_REPLICATION, FormatLevel, PlacementLimits};
 use hikyaku_raft::certificate_name;
 use std::net::{IpAddr, SocketAddr};
 use std::path::PathBuf;
@@ -24,6 +24,8 @@ pub struct ClusterConfig {
     pub grow_queues: bool,
     /// Whether an upgrade is finalized as soon as all members run it. The metadata leader's value counts.
     pub auto_finalize: bool,
+    /// The format level that a new cluster takes. No key sets it; the simulation lowers it to finalize later.
+    pub bootstrap_level: FormatLevel,
     /// How long the name of a deleted queue cannot be used again, and how long after a purge the next one is refused, in ms; 0
     /// for test suites. The value belongs to the cluster: a node with another value changes it at its start, so the last node to
     /// start decides. `None`: the cluster keeps its value, which is SQS's 60 s at first.
@@ -88,6 +90,7 @@ impl Default for ClusterConfig {
             partitions: 32,
             grow_queues: true,
             auto_finalize: false,
+            bootstrap_level: FormatLevel::LATEST,
             cooldown_ms: None,
             peer_listen: None,
             advertise: None,

@@ -1,0 +1,94 @@
+//! What a run with random faults draws from its seed: its settings, and the format level at which it starts.
+//!
+//! Each setting has a few values: the usual one, and extremes that make other code run. All nodes of a run have the same.
+
+use std::time::Duration;
+
+use hikyaku_metadata::FormatLevel;
+use hikyaku_server::Config;
+use rand::rngs::StdRng;
+use rand::seq::IndexedRandom;
+use rand::{RngExt, SeedableRng};
+
+use super::site::{Site, Topology};
+
+/// When the operator begins to finalize: within the faults.
+const FINALIZE_MS: std::ops::Range<u64> = 3_000..16_000;
+
+/// One of the values. One that is repeated is more likely.
+pub fn one_of<T: Copy, const N: usize>(rng: &mut StdRng, values: [T; N]) -> T {
+    *values.choose(rng).expect("there are values")
+}
+
+/// A site of this size, with the seed's settings.
+pub fn site(seed: u64, topology: Topology) -> Site {
+    // The faults of a seed must not depend on its settings.
+    let rng = &mut StdRng::seed_from_u64(seed.rotate_left(32) ^ 1);
+    let most = topology.replication;
+    let mut site = Site::new(Topology {
+        replication: most - one_of(rng, [0, 0, 0, 0, 1, 2]),
+        request_budget: Duration::from_millis(one_of(rng, [1_500, 4_000, 4_000])),
+        ..topology
+    });
+    let config = &mut site.config;
+    draw_cluster(config, rng);
+    draw_raft(config, rng);
+    draw_storage(config, rng);
+    // A cluster that encrypts from its start needs the latest level.
+    if !topology.encrypts {
+        let (oldest, latest) = (FormatLevel::LAST_AUTOMATIC.0, FormatLevel::LATEST.0);
+        let any = rng.random_range(oldest..latest);
+        let level = FormatLevel(one_of(rng, [latest, latest, latest - 1, any, any]));
+        config.cluster.bootstrap_level = level;
+        site.finalize_at = (level < FormatLevel::LATEST)
+            .then(|| Duration::from_millis(rng.random_range(FINALIZE_MS)));
+    }
+    let config = &site.config;
+    println!("settings {:?}", config.cluster);
+    println!("settings {:?}", config.limits);
+    println!("settings {:?}", config.raft);
+    println!("settings {:?}", config.storage);
+    site
+}
+
+fn draw_cluster(config: &mut Config, rng: &mut StdRng) {
+    let (cluster, limits) = (&mut config.cluster, &mut config.limits);
+    cluster.partitions = one_of(rng, [1, 2, 3, 3, 3, 5]);
+    cluster.replace_after_ms = one_of(rng, [10_000, cluster.replace_after_ms]);
+    cluster.grow_queues = rng.random();
+    limits.memory_bytes = one_of(rng, [2 << 20, limits.memory_bytes]);
+    limits.bodies_bytes = one_of(rng, [3 * limits.request_bytes, limits.bodies_bytes]);
+    limits.stop_timeout_ms = one_of(rng, [500, limits.stop_timeout_ms]);
+    config.topics.await_delivery = rng.random_bool(0.25);
+}
+
+fn draw_raft(config: &mut Config, rng: &mut StdRng) {
+    let raft = &mut config.raft;
+    raft.heartbeat_ms = one_of(rng, [100, 200, 200, 300]);
+    raft.election_min_ms = 3 * raft.heartbeat_ms;
+    raft.election_max_ms = raft.election_min_ms + one_of(rng, [50, 400, 400]);
+    raft.rpc_timeout_ms = one_of(rng, [300, 1_000, 2_000]);
+    raft.snapshot_bytes_per_second = one_of(rng, [256 << 10, 64 << 20]);
+    raft.append_bytes = one_of(rng, [2 << 10, 1 << 20]);
+    raft.maintenance_interval_ms = one_of(rng, [100, 500, 500]);
+    raft.checkpoint_every_entries = one_of(rng, [30, 150, 150, 2_000]);
+    raft.replay_bytes_max = one_of(rng, [64 << 10, 32 << 20, 32 << 20]);
+}
+
+fn draw_storage(config: &mut Config, rng: &mut StdRng) {
+    let log = &mut config.storage;
+    log.segment_bytes = log.max_entry_bytes * one_of(rng, [4, 4, 8]);
+    log.first_segment_bytes = one_of(rng, [16 << 10, log.segment_bytes]);
+    log.max_batch_bytes = one_of(rng, [1 << 10, log.max_batch_bytes]);
+    log.purge_budget_bytes = one_of(rng, [64 << 10, 192 << 10, 192 << 10, 1 << 20]);
+    log.cache_bytes = one_of(rng, [1 << 10, 64 << 10, 1 << 20]);
+    log.footer_cache_bytes = one_of(rng, [1 << 10, 64 << 10]);
+    log.read_ahead_bytes = one_of(rng, [1 << 10, 32 << 10]);
+    log.compact_below_percent = one_of(rng, [10, 40, 90]);
+    log.compaction_bytes_per_second = one_of(rng, [64 << 10, 64 << 20]);
+    log.reserve_segments = one_of(rng, [2, 3]);
+    log.reclaim_interval_ms = one_of(rng, [100, 1_000]);
+    // With a long pause, a consumer or a restart can find corruption before the scrub does.
+    log.scrub_pause_ms = one_of(rng, [3_000, 3_000, 20_000]);
+    log.validate().expect("the settings agree");
+}
