@@ -45,7 +45,7 @@ pub struct Topology {
     pub entry_bytes: u64,
     /// How much of its log a node retains.
     pub purge_budget_bytes: u64,
-    /// How long a request is retried inside the cluster.
+    /// How long a request is retried inside the cluster, unless the seed draws less.
     pub request_budget: Duration,
     /// Whether requests need an access key. Otherwise all are the default tenant's.
     pub requires_signatures: bool,

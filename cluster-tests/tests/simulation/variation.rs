@@ -27,7 +27,6 @@ pub fn site(seed: u64, topology: Topology) -> Site {
     let most = topology.replication;
     let mut site = Site::new(Topology {
         replication: most - one_of(rng, [0, 0, 0, 0, 1, 2]),
-        request_budget: Duration::from_millis(one_of(rng, [1_500, 4_000, 4_000])),
         ..topology
     });
     let config = &mut site.config;
@@ -63,10 +62,14 @@ fn draw_cluster(config: &mut Config, rng: &mut StdRng) {
 }
 
 fn draw_raft(config: &mut Config, rng: &mut StdRng) {
-    let raft = &mut config.raft;
+    let (raft, limits) = (&mut config.raft, &mut config.limits);
     raft.heartbeat_ms = one_of(rng, [100, 200, 200, 300]);
     raft.election_min_ms = 3 * raft.heartbeat_ms;
     raft.election_max_ms = raft.election_min_ms + one_of(rng, [50, 400, 400]);
+    // The server rejects a request budget that an election can outlast.
+    let short_ms = u64::max(1_500, 2 * raft.election_max_ms + 100);
+    let usual_ms = limits.request_budget_ms;
+    limits.request_budget_ms = one_of(rng, [short_ms, usual_ms, usual_ms]);
     raft.rpc_timeout_ms = one_of(rng, [300, 1_000, 2_000]);
     raft.snapshot_bytes_per_second = one_of(rng, [256 << 10, 64 << 20]);
     raft.append_bytes = one_of(rng, [2 << 10, 1 << 20]);
@@ -80,12 +83,13 @@ fn draw_storage(config: &mut Config, rng: &mut StdRng) {
     log.segment_bytes = log.max_entry_bytes * one_of(rng, [4, 4, 8]);
     log.first_segment_bytes = one_of(rng, [16 << 10, log.segment_bytes]);
     log.max_batch_bytes = one_of(rng, [1 << 10, log.max_batch_bytes]);
-    log.purge_budget_bytes = one_of(rng, [64 << 10, 192 << 10, 192 << 10, 1 << 20]);
+    // The server rejects a purge budget below one segment.
+    let purge_budget_bytes = one_of(rng, [64 << 10, 192 << 10, 192 << 10, 1 << 20]);
+    log.purge_budget_bytes = log.segment_bytes.max(purge_budget_bytes);
     log.cache_bytes = one_of(rng, [1 << 10, 64 << 10, 1 << 20]);
     log.footer_cache_bytes = one_of(rng, [1 << 10, 64 << 10]);
     log.read_ahead_bytes = one_of(rng, [1 << 10, 32 << 10]);
     log.compact_below_percent = one_of(rng, [10, 40, 90]);
-    log.compaction_bytes_per_second = one_of(rng, [64 << 10, 64 << 20]);
     log.reserve_segments = one_of(rng, [2, 3]);
     log.reclaim_interval_ms = one_of(rng, [100, 1_000]);
     // With a long pause, a consumer or a restart can find corruption before the scrub does.

@@ -62,9 +62,10 @@ pub fn register_disk(disk: &Arc<SimDisk>) {
 
 /// Draws a crash point, at which the disk of the next machine to reach it halts.
 pub fn aim_crash(rng: &mut StdRng) -> &'static str {
-    let point = match rng.random_bool(APPEND_SHARE) {
-        true => "append_written",
-        false => CRASH_POINTS.choose(rng).expect("there are crash points"),
+    let point = if rng.random_bool(APPEND_SHARE) {
+        "append_written"
+    } else {
+        *CRASH_POINTS.choose(rng).expect("there are crash points")
     };
     state().aims.push_back(Some(point));
     point
