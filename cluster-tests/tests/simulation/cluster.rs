@@ -138,7 +138,7 @@ struct Place {
     joined: bool,
     /// The disk as it was when `LostWrites` began.
     before_loss: Option<SimDisk>,
-    /// Each end of a process, and the other times at which a partition may have been out of reach.
+    /// Each end of a process.
     gone: Vec<Mark>,
 }
 
@@ -240,7 +240,6 @@ pub fn under_faults(
         if sim.elapsed() >= next_look {
             next_look = sim.elapsed() + LOOK;
             compared += replicas::compare(&place.all());
-            place.allow_abandoned_receives(sim);
         }
         faults.are_over()
     };
@@ -465,17 +464,6 @@ impl Place {
         let at_us = now.as_micros() as u64;
         self.gone.push(Mark::NodeGone { at_us });
         self.machines[server].died(crash);
-    }
-
-    /// A receive that gives up on one of its partitions can return that one's messages, uncounted, only within the request
-    /// budget. With a short budget or without a failover, most faults outlast it, as if the partition's node were gone.
-    fn allow_abandoned_receives(&mut self, sim: &Sim<'_>) {
-        let topology = self.site.topology;
-        let budget = Duration::from_millis(self.site.config.limits.request_budget_ms);
-        if topology.replication < 3 || budget < topology.request_budget {
-            let at_us = self.now(sim).as_micros() as u64;
-            self.gone.push(Mark::NodeGone { at_us });
-        }
     }
 
     /// Looks for processes that ended, or that a disk has ended.
