@@ -60,6 +60,10 @@ pub const CLOCK_BOUND_MS: u64 = 2 * MOST_SKEW_MS.unsigned_abs();
 const JUMP_MS: i64 = 3_600_000;
 const WALL_PPM: i64 = 50_000;
 
+/// Nodes cannot tell which of two clocks is wrong, and take a difference of up to this much for skew. A timer that spans
+/// an outage may then expire so much earlier (`docs/formats.md`, "Time").
+const ACCEPTED_SKEW_MS: u64 = 30_000;
+
 /// How long the machines sleep at the most: the checker expects that uncertain calls take effect within a
 /// minute.
 const LONGEST_SLEEP_MS: u64 = 30_000;
@@ -136,6 +140,8 @@ struct Place {
     slot: clients::RecorderSlot,
     rng: StdRng,
     joined: bool,
+    /// Whether the wrong clock may have been within the accepted skew.
+    has_skewed_clock: bool,
     /// The disk as it was when `LostWrites` began.
     before_loss: Option<SimDisk>,
     /// Each end of a process.
@@ -277,6 +283,9 @@ pub fn under_faults(
     // The clients' host starts with the simulation, and its recorder with it.
     history.marks.extend(place.memory.marks());
     history.marks.extend(place.gone);
+    if place.has_skewed_clock {
+        history.clock_bound_ms += ACCEPTED_SKEW_MS;
+    }
     history
 }
 
@@ -311,6 +320,7 @@ impl Place {
             slot,
             rng,
             joined: false,
+            has_skewed_clock: false,
             before_loss: None,
             gone: Vec::new(),
         }
@@ -357,7 +367,9 @@ impl Place {
             Change::Begins(Fault::WallClock) => {
                 let by_ms = self.rng.random_range(-JUMP_MS..=JUMP_MS);
                 let ppm = self.rng.random_range(-WALL_PPM..=WALL_PPM);
-                machine.clocks().jump(sim.elapsed(), by_ms, ppm);
+                let off_ms = machine.clocks().jump(sim.elapsed(), by_ms, ppm);
+                let drift_ms = LONGEST_RUN.as_secs() * ppm.unsigned_abs() / 1_000;
+                self.has_skewed_clock |= off_ms.unsigned_abs() <= ACCEPTED_SKEW_MS + drift_ms;
             }
             Change::Begins(Fault::Sleep) => {
                 let Some(recorder) = self.slot.get() else {

@@ -134,12 +134,13 @@ impl MachineClocks {
         }
     }
 
-    /// Sets the wall clock off by this much more, and lets it run at another rate.
-    pub fn jump(&self, now: Duration, by_ms: i64, wall_ppm: i64) {
+    /// Sets the wall clock off by this much more, and lets it run at another rate. Returns by how much it is off.
+    pub fn jump(&self, now: Duration, by_ms: i64, wall_ppm: i64) -> i64 {
         let mut showing = self.lock();
         showing.wall_off_ms += by_ms;
         showing.wall_ppm = wall_ppm;
         showing.since = now;
+        showing.wall_off_ms
     }
 
     /// Stops the clocks.
