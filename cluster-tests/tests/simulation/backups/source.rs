@@ -87,6 +87,7 @@ async fn send_ballast(mut client: Client) {
     for number in 0..BALLAST_MESSAGES {
         let message = Message {
             body: format!("{number:0BALLAST_BYTES$}"),
+            group: Some("all".to_owned()),
             ..Message::default()
         };
         client.send_deduplicated(&url, &[message]).await;
