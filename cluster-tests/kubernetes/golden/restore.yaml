@@ -18,7 +18,7 @@ apiVersion: batch/v1
 kind: Job
 # Jobs are immutable, so each change needs a new name.
 metadata:
-  name: "queues-restore-e2e55fdf"
+  name: "queues-restore-dfeeca09"
   namespace: "letters"
   labels:
     app.kubernetes.io/component: restore
