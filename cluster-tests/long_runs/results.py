@@ -9,6 +9,8 @@ from typing import Any
 
 # With fewer seeds of the simulation, a path or a fault may be missing by chance.
 SEEDS_FOR_COVERAGE = 200
+# A chaos report lists these among the faults.
+UPGRADE_STEPS = ("upgrade", "rollback", "finalize")
 
 Result = dict[str, Any]
 
@@ -33,7 +35,7 @@ def print_table(heading: Sequence[str], rows: Sequence[Sequence[object]]) -> Non
 
 def describe_run(result: Result) -> str:
     if report := result.get("report"):
-        faults = sum(gaps["effective"] for gaps in report["gaps"])
+        faults = sum(gaps["effective"] for gaps in report["gaps"] if gaps["fault"] not in UPGRADE_STEPS)
         extent = f"{report['duration_ms'] / 60_000:.0f} min, {faults} faults, {report['traffic']['sent']:,} messages"
         return extent + (", without power cuts" if report["power_cut_skipped"] else "")
     return str(result.get("extent", "no report"))
