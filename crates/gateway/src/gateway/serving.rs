@@ -10,6 +10,7 @@ use http::request::Parts;
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
+use tokio::time::Instant;
 
 use super::{Gateway, NO_HOST};
 use crate::http::client::RequestSource;
@@ -36,7 +37,14 @@ const EVICTION_PAUSE_MAX_MS: u32 = 250;
 /// How long an evicted connection may take to send the rest of its request.
 const EVICTION_GRACE: Duration = Duration::from_secs(1);
 
-/// How long a reset waits for the next other connection to close. The rest serve no further request either.
+/// How long after it was accepted a connection may still send its first request, although the server is shutting down.
+/// Clients expect an idle connection to close, but report an error for a new one.
+const FIRST_REQUEST_GRACE: Duration = Duration::from_millis(500);
+
+/// How often that request is checked for.
+const FIRST_REQUEST_INTERVAL: Duration = Duration::from_millis(5);
+
+/// How long a reset waits for the next other connection to close. The rest serve at most a first request.
 const RESET_GRACE: Duration = Duration::from_millis(100);
 
 /// A request being answered.
@@ -263,10 +271,18 @@ async fn until_evicted(
     mut stop: watch::Receiver<bool>,
 ) {
     let mut closing = admitted.closing();
+    let grace_end = Instant::now() + FIRST_REQUEST_GRACE;
+    let shutdown = async {
+        // An error means that the sender is gone, which is taken as a request to stop.
+        stop.wait_for(|stop| *stop).await.ok();
+        while phase.awaits_first_request() && Instant::now() < grace_end {
+            // Boxed, so that it takes no memory before the shutdown.
+            Box::pin(tokio::time::sleep(FIRST_REQUEST_INTERVAL)).await;
+        }
+    };
     tokio::select! {
         biased;
-        // An error means that the sender is gone, which is taken as a request to stop.
-        _ = stop.wait_for(|stop| *stop) => admitted.close(),
+        () = shutdown => admitted.close(),
         _ = closing.wait_for(|closing| *closing) => {}
     }
     if admitted.is_evicted() {

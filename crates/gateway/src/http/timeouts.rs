@@ -117,6 +117,11 @@ impl Phase {
         matches!(self.now().0, Wait::Head | Wait::Idle)
     }
 
+    /// Whether that would be the connection's first request.
+    pub(crate) fn awaits_first_request(&self) -> bool {
+        self.0.word.load(Ordering::Relaxed) == 0
+    }
+
     /// Whether the client has yet to send the rest of a request.
     pub(crate) fn is_reading_request(&self) -> bool {
         matches!(self.now().0, Wait::Head | Wait::Body)

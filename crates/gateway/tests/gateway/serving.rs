@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
-use crate::harness::{Setup, TestServer};
+use crate::harness::{Client, Setup, TestServer};
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn health_readiness_and_metrics_are_served() {
@@ -103,6 +103,19 @@ async fn a_stop_answers_open_polls_and_closes_connections() {
     assert_eq!(waiting.await.unwrap(), json!({}));
     assert_eq!(idle.read(&mut [0]).await.unwrap(), 0, "closed");
     assert!(begun.elapsed() < Duration::from_secs(1));
+    server.serving.await.unwrap();
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_stop_serves_the_first_request_of_a_connection_that_was_just_accepted() {
+    let server = TestServer::start().await;
+    let (accepted, mut silent) = (server.connect(), server.connect());
+    tokio::time::sleep(Duration::from_millis(1)).await;
+    server.stop.send_replace(true);
+    tokio::time::sleep(Duration::from_millis(100)).await;
+    assert_eq!(Client::over(accepted).await.get("/livez").await.status, 200);
+    let closed = tokio::time::timeout(Duration::from_secs(1), silent.read(&mut [0])).await;
+    assert_eq!(closed.unwrap().unwrap(), 0);
     server.serving.await.unwrap();
 }
 
