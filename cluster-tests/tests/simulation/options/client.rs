@@ -128,6 +128,10 @@ impl Client {
 
     /// Sends a batch to a queue that deduplicates, until it is acknowledged.
     pub async fn send_deduplicated(&mut self, url: &str, messages: &[Message]) {
+        assert!(
+            messages.iter().all(|message| message.group.is_some()),
+            "a message without a group has no deduplication id, so a retry could store it twice in {url}"
+        );
         retry(url, async || self.send(url, messages).await).await;
     }
 
