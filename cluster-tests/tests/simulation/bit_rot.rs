@@ -5,8 +5,16 @@ use rand::RngExt;
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 
-/// How the paths of each kind of file end.
-const KINDS: [&str; 6] = [".seg", ".idx", ".ckpt", ".cold", "extent", "confirmed"];
+/// How the paths of each kind of file end. Checkpoints count twice, because many are replaced before they are read.
+const KINDS: [&str; 7] = [
+    ".seg",
+    ".idx",
+    ".ckpt",
+    ".ckpt",
+    ".cold",
+    "extent",
+    "confirmed",
+];
 
 /// How a file loses its latest writes.
 #[derive(Clone, Copy, Debug)]

@@ -107,7 +107,7 @@ const FAULTS: &[Frequency] = &[
     often(Fault::Sleep, 1..2, 1..2),
     often(Fault::FullDisk, 1..2, 500..5_000),
     often(Fault::BrokenDisk, 1..2, 100..3_000),
-    often(Fault::BitRot, 1..3, 1..2),
+    often(Fault::BitRot, 2..5, 1..2),
     often(Fault::Join, 1..2, 1..2),
     often(Fault::Leave, 1..2, 1..2),
     often(Fault::OldDisk, 1..2, 7_000..16_000),
@@ -116,7 +116,7 @@ const FAULTS: &[Frequency] = &[
     often(Fault::OneWay, 1..2, 1_000..8_000),
     often(Fault::PartialConnectivity, 1..2, 1_000..8_000),
     often(Fault::LostWrites, 1..2, 200..3_000),
-    often(Fault::AimedCrash, 2..7, 12_000..12_001),
+    often(Fault::AimedCrash, 3..9, 12_000..12_001),
 ];
 
 const fn often(

@@ -71,7 +71,7 @@ fn draw_raft(config: &mut Config, rng: &mut StdRng) {
     let usual_ms = limits.request_budget_ms;
     limits.request_budget_ms = one_of(rng, [short_ms, usual_ms, usual_ms]);
     raft.rpc_timeout_ms = one_of(rng, [300, 1_000, 2_000]);
-    raft.snapshot_bytes_per_second = one_of(rng, [256 << 10, 64 << 20]);
+    raft.snapshot_bytes_per_second = one_of(rng, [64 << 10, 64 << 20]);
     raft.append_bytes = one_of(rng, [2 << 10, 1 << 20]);
     raft.maintenance_interval_ms = one_of(rng, [100, 500, 500]);
     raft.checkpoint_every_entries = one_of(rng, [30, 150, 150, 2_000]);

@@ -21,7 +21,11 @@ const BODY_BYTES: usize = 12 << 10;
 const FAST_LINK: Duration = Duration::from_millis(5);
 const SLOW_LINK: Duration = Duration::from_millis(600);
 
-/// Round trips between nodes take 1.2 s. A node restarts, needs snapshots, and then has to stand in for another.
+/// Longer than both ends of a snapshot transfer wait for each other.
+const STALL: Duration = Duration::from_secs(11);
+
+/// Round trips between nodes take 1.2 s. A node restarts, needs snapshots, whose transfer is interrupted, and then has to
+/// stand in for another.
 pub fn restart_on_slow_links(seed: u64) -> Outcome {
     let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
     let group = cluster.random_group();
@@ -36,7 +40,22 @@ pub fn restart_on_slow_links(seed: u64) -> Outcome {
     };
     set_latency(&cluster, SLOW_LINK);
     cluster.run_for(Duration::from_secs(10));
+    let (links, senders) = (cluster.site.links.clone(), [leader, second]);
+    let sent_bytes = || links.sent_bytes(leader, first) + links.sent_bytes(second, first);
+    let halfway = sent_bytes() + (BACKLOG_MESSAGES << 10) as u64 / 2;
     cluster.start(first);
+    cluster.wait("transfer of half the backlog", EVENTUALLY, |_| {
+        (sent_bytes() > halfway)
+            .then_some(())
+            .ok_or("less was sent".to_owned())
+    });
+    for sender in senders {
+        links.set_blocked(sender, first, true);
+    }
+    cluster.run_for(STALL);
+    for sender in senders {
+        links.set_blocked(sender, first, false);
+    }
     cluster.expect_replicated(EVENTUALLY);
     cluster.kill(second);
     cluster.expect_progress(&[leader, first], EVENTUALLY);
