@@ -1,21 +1,22 @@
 //! Queues on several partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{Node, Outgoing, ReceiveRequest};
+use hikyaku_cluster::{CallError, Node, Outgoing, ReceiveError, ReceiveRequest};
 use hikyaku_metadata::{
     Attributes, Command, JoinNode, Joined, QueueRecord, Reply, SetAttributes, TenantId,
     message_group_partition,
 };
 use hikyaku_queue::{DeduplicationScope, PartitionId};
 use hikyaku_storage::SimDisk;
-use hikyaku_test_node::Wires;
+use hikyaku_test_node::{LinkState, NodeBuilder, Wires};
 
 use super::support::{
-    Expect, bodies, cluster, disks, handles, message, ordered, queue, queue_with, read_queue, send,
-    spawn_long_poll, start, stop_all, try_send, up_to, waiting,
+    Expect, bodies, cluster, delete_all, disks, handles, message, ordered, queue, queue_with,
+    read_queue, send, spawn_long_poll, start, start_ready, stop_all, try_send, up_to, waiting,
 };
 
 async fn one_node() -> Arc<Node> {
@@ -214,6 +215,56 @@ async fn what_another_node_grants_too_late_goes_back_uncounted() {
         node.delete(&queue, &handles(&others)).await;
     }
     stop_all(nodes).await;
+}
+
+/// The links recover after the request budget, when a return no longer takes a message back.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_long_poll_fails_if_its_return_is_too_late() {
+    const ROUTER: u64 = 9;
+    const BUDGET: Duration = Duration::from_secs(3);
+    let wires = Wires::default();
+    let nodes = cluster(&wires, &disks()).await;
+    let mut builder = NodeBuilder::router(Arc::new(wires.used_by(ROUTER)), ROUTER);
+    builder.settings.request_budget = BUDGET;
+    let router = start_ready(builder).await;
+    let queue = queue_with(&router, "wide", false, wide(2)).await;
+    let lose_responses = async || {
+        for node in &nodes {
+            wires.one_way(node.id(), ROUTER, LinkState::Drops);
+        }
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        for node in &nodes {
+            wires.one_way(ROUTER, node.id(), LinkState::Drops);
+        }
+        tokio::time::sleep(BUDGET + Duration::from_secs(1)).await;
+        for node in &nodes {
+            wires.between(ROUTER, node.id(), LinkState::Up);
+            wires.reset(ROUTER, node.id());
+        }
+    };
+
+    // Half of the polls ask the empty partition first, and get the message once the links have recovered.
+    for number in 0..32 {
+        // Caches the number of messages in flight, so that the poll's first request is its receive.
+        assert!(router.received(&queue, up_to(1)).await.is_empty());
+        send(&router, &queue, vec![message(number)]).await;
+        let poll = router.receive_until(&queue, waiting(20), pending());
+        let ((), polled) = tokio::join!(lose_responses(), poll);
+        match polled {
+            Ok(received) => {
+                assert_eq!(bodies(&received), [number], "the poll hid its message");
+                delete_all(&router, &queue, &received).await;
+            }
+            Err(error) => {
+                let unknown = CallError::Unavailable { no_effect: false };
+                assert_eq!(error, ReceiveError::Call(unknown));
+                let counts = router.counts(&queue).await.expect("counted");
+                assert_eq!(counts.in_flight, 1);
+                return;
+            }
+        }
+    }
+    panic!("no poll lost a response with a message");
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
