@@ -126,7 +126,49 @@ fn select_evictions(
 
 #[cfg(test)]
 mod tests {
-    use super::{QueueId, TenantId, select_evictions};
+    use hikyaku_cluster::MemoryCopy;
+    use hikyaku_metadata::Settings;
+    use hikyaku_queue::Descriptor;
+
+    use super::*;
+
+    /// A plan whose topic is deleted as soon as it is parsed: the catalogue never has its record.
+    struct DeletedPlan(Arc<QueueRecord>);
+
+    impl Cacheable for DeletedPlan {
+        fn build(_: &Catalogue, id: QueueId) -> Option<Self> {
+            Some(Self(Arc::new(QueueRecord {
+                tenant: TenantId::DEFAULT,
+                name: String::new(),
+                descriptor: Descriptor::of_a_gone_queue(id),
+                settings: Settings::default(),
+                tags: Default::default(),
+                created_at_ms: 0,
+                modified_at_ms: 0,
+                purged_at_ms: None,
+                revision: 0,
+                moves: Vec::new(),
+            })))
+        }
+
+        fn record(&self) -> &Arc<QueueRecord> {
+            &self.0
+        }
+
+        fn bytes(&self) -> usize {
+            FIRST_EVICTION_BYTES / 4
+        }
+    }
+
+    #[test]
+    fn deleted_plans_are_dropped_long_before_the_cache_is_full() {
+        let catalogue = Catalogue::open(Arc::new(MemoryCopy::default()));
+        let cache = PlanCache::<DeletedPlan>::default();
+        for id in (1..=20).map(QueueId) {
+            cache.of(&catalogue, id).expect("parsed");
+            assert!(cache.lock().plans.len() <= 5, "after {id:?}");
+        }
+    }
 
     #[test]
     fn plans_are_evicted_from_the_tenant_that_holds_most() {
