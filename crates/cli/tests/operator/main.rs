@@ -17,6 +17,7 @@ mod fake;
 mod iam_roles;
 mod messages;
 mod options;
+mod proxy_variables;
 mod queues;
 mod replay;
 mod scripts;
