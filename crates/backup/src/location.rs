@@ -8,6 +8,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hikyaku_net::malformed_proxy_variables;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
@@ -20,6 +21,9 @@ use crate::transport::RetryingConnector;
 
 /// How long one request to S3 may take: a pack at about 20 KiB per second.
 const REQUEST_LIMIT: Duration = Duration::from_secs(240);
+
+/// The variables from which the library takes a proxy.
+const PROXY_VARIABLES: &[&str] = &["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "AWS_PROXY_URL"];
 
 /// A directory, or `s3://BUCKET[/PREFIX]`.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -112,6 +116,12 @@ impl Location {
                 ))
             }
             Self::S3(bucket, prefix) => {
+                for variable in malformed_proxy_variables(PROXY_VARIABLES) {
+                    note(&format!(
+                        "warning: {variable} is malformed, so requests to S3 bypass that proxy or fail; \
+                         expected http://[USER:PASSWORD@]HOST[:PORT], with percent-encoded credentials"
+                    ));
+                }
                 let builder = s3_builder(std::env::vars_os().filter_map(|(name, value)| {
                     Some((name.into_string().ok()?, value.into_string().ok()?))
                 }))?;

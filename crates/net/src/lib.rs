@@ -12,6 +12,6 @@ mod verifier;
 pub use connection::{HttpConnection, SendError, Stream};
 pub use endpoint::{Endpoint, EndpointError};
 pub use grpc::GrpcConnector;
-pub use proxy::HttpsProxy;
+pub use proxy::{HttpsProxy, malformed_proxy_variables};
 pub use validity::{Moment, Validity};
 pub use verifier::ServerVerifier;

@@ -70,6 +70,13 @@ struct Discovery {
 
 impl HttpIssuers {
     pub(crate) fn from_environment() -> Self {
+        for variable in HttpsProxy::malformed_variables() {
+            tracing::warn!(
+                %variable,
+                "a proxy variable is malformed, so requests to issuers bypass that proxy or fail; \
+                 expected http://[USER:PASSWORD@]HOST[:PORT]"
+            );
+        }
         let host = env::var("KUBERNETES_SERVICE_HOST").ok();
         let port = env::var("KUBERNETES_SERVICE_PORT").ok();
         Self {
