@@ -42,12 +42,13 @@ for target; do :; done
 mkdir -p "$CARGO_TARGET_DIR/$target/dist"
 echo "$@" "$CARGO_ENCODED_RUSTFLAGS" >"$CARGO_TARGET_DIR/$target/dist/hikyaku"
 """
-# The last argument is the report.
+# The last argument is the report. Status 1 means that the run did not start.
 FAKE_CHAOS = """#!/bin/sh
 for report; do :; done
+case "$* $UPGRADE_STATUS" in *--upgrade-from*" 1") echo "the old binary does not start" >&2 && exit 1 ;; esac
 echo "$@" >"$report"
 echo '{"duration_ms": 1, "traffic": {"sent": 1}, "gaps": [], "power_cut_skipped": null, "files": []}'
-case "$*" in *--upgrade-from*) exit "${UPGRADE_STATUS:-0}" ;; esac
+case "$*" in *--upgrade-from*) exit "${UPGRADE_STATUS:-0}" ;; *) exit "${CHAOS_STATUS:-0}" ;; esac
 """
 
 
@@ -98,13 +99,34 @@ def check_previous_release() -> None:
 def check_chaos() -> None:
     """Leaves the reports in `part-chaos`."""
     install_fake(Path("chaos/hikyaku"), FAKE_CHAOS)
-    command = [str(CHAOS), "--previous", "/bin/true", "chaos/hikyaku"]
-    rejected("FAILED: failed/runs/upgrade-", "env", "UPGRADE_STATUS=3", *command, "failed")
-    rejected("has no SHA256SUMS", MERGE, "merged", "failed")
-    run(*command, "part-chaos")
+    run(CHAOS, "--previous", "/bin/true", "chaos/hikyaku", "part-chaos")
     plain, upgrade = (Path("part-chaos", name).read_text() for name in REPORTS)
     assert "--faults=all" in plain and "--upgrade-from" not in plain and "--upgrade-from" in upgrade
-    print("ok    only a chaos suite that passed has reports to publish")
+    print("ok    a chaos suite that passed has reports to publish")
+
+
+def check_failed_chaos() -> None:
+    """Runs a copy of the scripts, beside a changelog of its own."""
+    shutil.copytree(HELM / "image", "tree/helm/image")
+    for name in ("Cargo.toml", "cluster-tests"):
+        Path("tree", name).symlink_to(HELM.parent / name)
+    command = ["tree/helm/image/chaos", "--previous", "/bin/true", "chaos/hikyaku"]
+    changelog, explanation = Path("tree/CHANGELOG.md"), "### Failed upgrade test\n\nThe old release loses messages.\n"
+
+    changelog.write_text(f"## {VERSION}\n\n## 0.0.1\n\n{explanation}")
+    rejected("FAILED: failed/runs/upgrade-", "env", "UPGRADE_STATUS=3", *command, "failed")
+    rejected("has no SHA256SUMS", MERGE, "merged", "failed")
+
+    changelog.write_text(f"## {VERSION}\n\n{explanation}")
+    rejected("FAILED: broken/runs/chaos-", "env", "CHAOS_STATUS=3", *command, "broken")
+    rejected("has no SHA256SUMS", MERGE, "merged", "broken")
+    log = "hikyaku-linux-amd64.upgrade.log"
+    run("env", "UPGRADE_STATUS=3", *command, "explained")
+    assert set(Path("explained/SHA256SUMS").read_text().split()[1::2]) == {*REPORTS, log}
+    run("env", "UPGRADE_STATUS=1", *command, "unstarted")
+    assert set(Path("unstarted/SHA256SUMS").read_text().split()[1::2]) == {REPORTS[0], log}
+    assert "does not start" in Path("unstarted", log).read_text()
+    print("ok    a failed chaos run stops a release, except for an upgrade that this version's changelog explains")
 
 
 def check_files(binary: str) -> None:
@@ -280,6 +302,7 @@ def main(binary: str) -> None:
         check_workflows()
         check_previous_release()
         check_chaos()
+        check_failed_chaos()
         check_files(binary)
         check_bad_parts()
         check_profile_guided_builds()
