@@ -13,6 +13,14 @@ require() {
     done
 }
 
+workspace_version() { # workspace_version ROOT
+    sed -n '/^version = /{s/.*"\(.*\)"/\1/p;q}' "$1/Cargo.toml"
+}
+
+changelog_section() { # changelog_section ROOT VERSION
+    awk -v version="$2" '/^## / { inside = $2 == version; next } inside' "$1/CHANGELOG.md"
+}
+
 host_architecture() { uname -m | sed 's/x86_64/amd64/; s/aarch64/arm64/'; }
 
 architecture_of() { # architecture_of BINARY
