@@ -104,6 +104,7 @@ impl PeerRequestHandler {
             partition: PartitionId(partition),
             queue: command.queue,
             receive: command.request_id,
+            returnable_until: now + budget.min(BUDGET_MAX),
         };
         let submitted = handle.submit(command, bodies, wait_until, consumer, forced);
         match tokio::time::timeout(budget.min(BUDGET_MAX), submitted).await {

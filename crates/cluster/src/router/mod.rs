@@ -210,6 +210,7 @@ impl Router {
             partition: request.partition,
             queue: request.queue,
             receive: request_id,
+            returnable_until: deadline,
         };
         let guarded = is_receive(&request.operation).then_some(receive);
         let mut guard = ReceiveGuard::new(&self.unread, guarded);
@@ -231,6 +232,10 @@ impl Router {
             }
             if let Some(command) = &command {
                 attempts += 1;
+                // Every failover retries the parked receives, and one that stays parked has handed nothing out.
+                if !no_effect && wait_until.is_none() {
+                    guard.retried();
+                }
                 let span = traced.as_ref().zip(route.leader().node);
                 let span = span.map(|(traced, leader)| {
                     trace::begin_attempt(traced, request.partition.0, leader, attempts)
@@ -387,6 +392,7 @@ impl Router {
                             partition,
                             queue: command.queue,
                             receive: command.request_id,
+                            returnable_until: deadline,
                         });
                         Attempt::Done(Err(CallError::NoRoom { bytes }))
                     }

@@ -11,6 +11,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_queue::Operation;
 use tokio::sync::{Mutex, mpsc, watch};
+use tokio::time::Instant;
 
 use super::unread_receives::UnreadReceive;
 use super::{Request, Router};
@@ -61,7 +62,7 @@ pub async fn return_unread(
     }
 }
 
-/// Whether the partition has confirmed the return. It may be repeated.
+/// Whether the partition has confirmed the return while it could still take the messages back. It may be repeated.
 pub async fn return_one(router: &Router, unread: UnreadReceive) -> bool {
     let operation = Operation::ReturnUnread {
         receive: unread.receive,
@@ -72,5 +73,5 @@ pub async fn return_one(router: &Router, unread: UnreadReceive) -> bool {
     if let Err(error) = &returned {
         tracing::debug!(?unread, %error, "failed to requeue undelivered messages");
     }
-    returned.is_ok()
+    returned.is_ok() && Instant::now() < unread.returnable_until
 }

@@ -4,6 +4,7 @@ use std::cell::RefCell;
 
 use hikyaku_queue::{PartitionId, QueueId, RequestId};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 /// Receives that may wait to be returned. More are dropped: their messages come back after their visibility
 /// timeout.
@@ -18,6 +19,8 @@ pub struct UnreadReceive {
     pub queue: QueueId,
     /// The id of the command that received.
     pub receive: RequestId,
+    /// The partition forgets the receive at its deadline. It confirms a later return too, but takes nothing back.
+    pub returnable_until: Instant,
 }
 
 tokio::task_local! {
@@ -67,6 +70,13 @@ impl<'a> ReceiveGuard<'a> {
     /// An attempt begins: from now on messages may be handed out.
     pub fn attempted(&mut self) {
         self.attempted = true;
+    }
+
+    /// An attempt may have had its effect, and another follows. A partition takes back no messages that it handed out twice.
+    pub fn retried(&mut self) {
+        if let Some(receive) = &mut self.receive {
+            receive.returnable_until = Instant::now();
+        }
     }
 
     /// The answer is here. Its owner returns the messages that it does not use.
