@@ -120,7 +120,7 @@ pub enum TenantState {
     Suspended,
     /// All its requests are refused for ever; its keys are deleted and its queues are being deleted.
     Deleting,
-    /// Only its id is left.
+    /// Only its record is left.
     Deleted,
 }
 
