@@ -201,6 +201,29 @@ async fn a_power_cut_in_the_first_minute_counts_as_time() {
     node.stop().await;
 }
 
+/// A node that has just got a partition, or whose disk is full, has no note of it or an old one.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_outage_counts_as_time_with_a_missing_or_old_note() {
+    for keeps_old_note in [false, true] {
+        let mut machine = Machine::new();
+        let node = machine.start().await;
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let old_note = machine.notes.load().expect("it is in memory");
+        machine.sleep(HOUR_MS);
+        let orders = queue(&node, "orders.fifo", true).await;
+        send(&node, &orders, vec![ordered("a", 1)]).await;
+        drop(node);
+        machine.lose_power();
+        machine.notes = Arc::new(Notes(Mutex::new(old_note.filter(|_| keeps_old_note))));
+        machine.set_wall_clock(6 * MINUTE_MS);
+
+        let node = machine.start().await;
+        let again = try_send(&node, &orders, vec![ordered("a", 1)]).await;
+        assert!(!again.expect("sent")[0].duplicate, "{keeps_old_note}");
+        node.stop().await;
+    }
+}
+
 /// Volumes of the first release have no note.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn without_a_note_the_time_goes_on_from_the_last_entry() {
