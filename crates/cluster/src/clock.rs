@@ -141,9 +141,12 @@ impl LogClock {
         }
     }
 
-    /// Sets what the volume had noted, before anything is heard.
+    /// Takes a time from the volume: its note, or that of the last entry. The latest counts, until a log time is heard.
     pub fn remember(&self, noted: DatedTime) {
-        self.lock().noted = noted;
+        let mut state = self.lock();
+        if state.known.is_none() && noted.time_ms > state.noted.time_ms {
+            state.noted = noted;
+        }
     }
 
     /// How long the whole cluster was stopped according to the wall clocks, if that is longer than log time counts. Wall

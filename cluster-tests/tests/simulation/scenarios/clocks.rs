@@ -68,8 +68,12 @@ pub fn a_step_is_accepted_and_corrected(seed: u64) -> Outcome {
             cluster.jump_clock(*node, step_ms);
         }
         delayed.watch(&mut cluster);
-        cluster.sleep(STEP_HOLD);
+        sleep_through_most_of_hold(&mut cluster);
         delayed.watch(&mut cluster);
+        for node in followers.iter().chain([&leader]) {
+            let node = cluster.node(*node);
+            assert_eq!(node.conditions().detail(ConditionKind::TimeUncertain), None);
+        }
     }
 
     histories.expect_whole(&mut cluster);
@@ -79,6 +83,16 @@ pub fn a_step_is_accepted_and_corrected(seed: u64) -> Outcome {
         ticks.expect_next(client).await
     });
     cluster.finish()
+}
+
+/// Sleeps in short parts, and leaves the end of the hold to running time. Readings of the followers' clocks that are in
+/// flight during a sleep are late by its length. Over 30 s they would count as another step, which is held anew.
+fn sleep_through_most_of_hold(cluster: &mut Driver) {
+    const PART: Duration = Duration::from_secs(10);
+    for _ in 1..STEP_HOLD.as_secs() / PART.as_secs() {
+        cluster.sleep(PART);
+        cluster.run_for(Duration::from_millis(50));
+    }
 }
 
 /// After an outage two nodes start, one with the clock of its shutdown. A message is delayed before the third one starts.

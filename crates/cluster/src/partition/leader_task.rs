@@ -298,8 +298,7 @@ impl LeaderTask {
         };
         let others = self.group.voters().len().saturating_sub(1);
         if self.clock.is_ready_to_lead(others) || Instant::now() >= lead_by {
-            let applied_ms = self.group.with_machine(|machine| machine.0.now());
-            self.clock.lead(applied_ms);
+            self.lead_clock();
             self.holders.forget_deliveries();
             self.leading_since_ms
                 .store(self.now_ms(), Ordering::Relaxed);

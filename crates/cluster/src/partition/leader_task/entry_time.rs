@@ -1,12 +1,24 @@
 //! The times and the format level that the next entry carries.
 
 use hikyaku_queue::{Feature, FormatLevel, STEP_MS_MAX};
+use hikyaku_raft::DatedTime;
 
 use super::LeaderTask;
 use crate::clock::DAY_TOLERANCE_MS;
 use crate::partition::batch::EntryTime;
 
 impl LeaderTask {
+    /// Takes over log time. The volume's note may be missing or old, so a last entry with a time of day dates an outage too.
+    pub(super) fn lead_clock(&self) {
+        let time_ms = self.group.with_machine(|machine| machine.0.now());
+        let (offset_ms, logged) = self.logged_offset_and_level();
+        if logged.supports(Feature::WallClockTime) {
+            let day_ms = time_ms.saturating_add_signed(offset_ms);
+            self.clock.remember(DatedTime { time_ms, day_ms });
+        }
+        self.clock.lead(time_ms);
+    }
+
     /// Log time and time of day now. Messages keep the machine's difference between the two until it is too
     /// far from the wall clocks.
     pub(super) fn entry_time(&self) -> EntryTime {
