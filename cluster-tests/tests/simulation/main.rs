@@ -63,8 +63,8 @@ use queue_owners::DeadLetterOwner::{self, Ends, Moves};
 use queues::Kind::{Fifo, FifoByMessageGroup, Standard};
 use runner::{Case, Expected};
 use scenarios::{
-    clocks, connectivity, empty_receives, encryption, flow_control, large_state, life_cycle,
-    limits, outage, power, recovery, relay, slowness, web_identity,
+    bootstrap, clocks, connectivity, empty_receives, encryption, flow_control, large_state,
+    life_cycle, limits, outage, power, recovery, relay, slowness, web_identity,
 };
 use site::Topology;
 
@@ -138,6 +138,8 @@ const CASES: &[Case] = cases! {
         clocks::a_clock_stood_still_during_an_outage;
     "long::scenario_a_cluster_that_is_to_encrypt_stores_no_plaintext" =>
         encryption::a_node_is_down_during_the_bootstrap;
+    "long::scenario_a_log_that_is_corrupted_during_the_bootstrap_is_rebuilt" =>
+        bootstrap::a_log_is_corrupted;
     "long::scenario_a_restarted_node_serves_with_round_trips_of_over_a_second" =>
         slowness::restart_on_slow_links;
     "long::scenario_a_failover_is_quick_once_slow_links_have_recovered" =>

@@ -4,6 +4,7 @@
 //! connected majority of intact replicas has to serve every queue meanwhile. The seed selects victims, severity and
 //! timing.
 
+pub mod bootstrap;
 pub mod clocks;
 pub mod connectivity;
 mod driver;
