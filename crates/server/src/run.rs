@@ -309,11 +309,18 @@ async fn start_node(
     let Some(Storage {
         founding,
         membership,
+        log,
         ..
     }) = storage
     else {
         return Ok(Node::start(settings, parts).await?);
     };
+    // The first replicas of a quarantined log may have voted. The others bootstrap the groups without them, if they are a
+    // majority, and then replace them.
+    let replicas = settings.founders.len().min(settings.replication.into());
+    if replicas >= 3 && log.lost_its_records().map_err(RunError::Membership)? {
+        founding.groups_founded().map_err(RunError::Membership)?;
+    }
     settings.founds_groups = founding.founds_groups();
     let resumed = membership.resume_bootstrap(settings.founds_groups);
     settings.bootstrapped_at_latest_level = resumed.map_err(RunError::Membership)?;

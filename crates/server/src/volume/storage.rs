@@ -56,7 +56,7 @@ impl Storage {
         let founding = Founding::open(settings, membership.clone(), Arc::new(SystemEntropy));
         let founding = Arc::new(founding.map_err(RunError::Membership)?);
         // A node without peers cannot get lost replicas back from others.
-        let others = cluster.peers.len() > 1 && !founding.founds_groups();
+        let others = cluster.peers.len() > 1;
         let (volume, storage) = (Arc::clone(&disk), config.storage.clone());
         let log = blocking(move || open_log(&volume, &storage, work, others)).await?;
         completeness::check_membership(&membership, !log.groups().is_empty()).map_err(unusable)?;
