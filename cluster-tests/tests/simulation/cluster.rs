@@ -56,6 +56,9 @@ const AWAY: Duration = Duration::from_secs(1);
 const MOST_SKEW_MS: i64 = 200;
 pub const CLOCK_BOUND_MS: u64 = 2 * MOST_SKEW_MS.unsigned_abs();
 
+/// Far enough from the epoch for clocks to jump back.
+pub const WALL_START: Duration = Duration::from_hours(24);
+
 /// How far the wrong one jumps, and how much faster or slower it runs, in parts per million.
 const JUMP_MS: i64 = 3_600_000;
 const WALL_PPM: i64 = 50_000;
@@ -183,7 +186,7 @@ pub fn run(
         messages_per_producer: MESSAGES_PER_PRODUCER,
         pause: PAUSE,
     };
-    let history = under_faults(seed, &site, |sim, servers, client| {
+    let history = under_faults(seed, &site, WALL_START, |sim, servers, client| {
         let site = Arc::clone(&site);
         let options = async move {
             // It checks guarantees that earlier levels do not give.
@@ -206,10 +209,11 @@ pub fn run(
 pub fn under_faults(
     seed: u64,
     site: &Arc<Site>,
+    wall_start: Duration,
     start_clients: impl FnOnce(&mut Sim<'_>, &'static [&'static str], Client) -> clients::RecorderSlot,
 ) -> History {
     let mut rng = StdRng::seed_from_u64(seed);
-    let mut sim = simulation(seed, LONGEST_RUN);
+    let mut sim = simulation(seed, LONGEST_RUN, wall_start);
     sim.set_max_message_latency(Duration::from_millis(one_of(&mut rng, [3, 15, 15, 30])));
     let topology = site.topology;
     let servers = &HOSTS[..topology.spare() as usize];

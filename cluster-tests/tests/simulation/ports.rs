@@ -210,6 +210,8 @@ impl Clock for NodeClock {
         let gained = gained_us(now.saturating_sub(showing.since), showing.wall_ppm);
         let off_ms = showing.wall_off_ms + gained / 1_000;
         let slept = self.clocks.slept.total();
-        ((self.epoch + now + slept).as_millis() as u64).saturating_add_signed(off_ms)
+        let right_ms = (self.epoch + now + slept).as_millis() as u64;
+        let wall_ms = right_ms.checked_add_signed(off_ms);
+        wall_ms.expect("the run begins far enough from the epoch for its clocks to be behind")
     }
 }

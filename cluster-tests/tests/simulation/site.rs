@@ -201,9 +201,10 @@ pub fn host(number: u64) -> &'static str {
     HOSTS[number as usize - 1]
 }
 
-/// A simulation without hosts, which fails after `longest_run`.
-pub fn simulation(seed: u64, longest_run: Duration) -> Sim<'static> {
+/// A simulation without hosts, which fails after `longest_run`. Its wall clocks begin at `wall_start` since the epoch.
+pub fn simulation(seed: u64, longest_run: Duration, wall_start: Duration) -> Sim<'static> {
     turmoil::Builder::new()
+        .epoch(std::time::UNIX_EPOCH + wall_start)
         .rng_seed(seed)
         .simulation_duration(longest_run)
         .tick_duration(Duration::from_millis(1))

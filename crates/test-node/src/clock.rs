@@ -1,5 +1,6 @@
 //! The clocks of a test's nodes.
 
+use std::cell::Cell;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -12,6 +13,8 @@ const START_MS: u64 = 1_760_000_000_000;
 thread_local! {
     /// When that was. All nodes of a test run on its thread.
     static TEST_START: Instant = Instant::now();
+    /// How far their wall clocks were set back.
+    static SET_BACK: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
 /// Follows the runtime's paused time, so that a test depends neither on the date nor on the machine's speed.
@@ -25,6 +28,11 @@ impl PausedClock {
         let node_start = TEST_START.with(|_| Instant::now());
         Arc::new(Self { node_start })
     }
+
+    /// Sets the wall clocks of all nodes of this test back.
+    pub fn set_back(by: Duration) {
+        SET_BACK.set(SET_BACK.get() + by);
+    }
 }
 
 impl Clock for PausedClock {
@@ -34,5 +42,6 @@ impl Clock for PausedClock {
 
     fn wall_ms(&self) -> u64 {
         START_MS + TEST_START.with(Instant::elapsed).as_millis() as u64
+            - SET_BACK.get().as_millis() as u64
     }
 }

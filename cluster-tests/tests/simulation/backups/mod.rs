@@ -17,7 +17,7 @@ use hikyaku_chaos::recorder::Recorder;
 use serde_json::json;
 
 use crate::clients::{CLIENTS, RecorderSlot};
-use crate::cluster::{CLOCK_BOUND_MS, under_faults};
+use crate::cluster::{CLOCK_BOUND_MS, WALL_START, under_faults};
 use crate::options::client::Client;
 use crate::runner::Outcome;
 use crate::site::Topology;
@@ -41,10 +41,11 @@ pub const TARGET: Topology = Topology {
 
 pub fn run(seed: u64) -> Outcome {
     ledger::check_violations_are_found();
-    let source = simulate(seed, SOURCE, Duration::ZERO, source::run);
+    let source = simulate(seed, SOURCE, WALL_START, Duration::ZERO, source::run);
     let digest = simulate(
         !seed,
         TARGET,
+        WALL_START,
         timers::TARGET_START,
         async move |client, admin| {
             let delivered = target::run(client, admin, &source).await;
@@ -54,10 +55,11 @@ pub fn run(seed: u64) -> Outcome {
     Outcome::Checked { digest }
 }
 
-/// Runs `work` on the clients' host of a new cluster, whose clocks begin at `start`.
+/// Runs `work` on the clients' host of a new cluster, whose clocks begin at `start`. Wall clocks show `wall_start` more.
 pub fn simulate<T: 'static>(
     seed: u64,
     topology: Topology,
+    wall_start: Duration,
     start: Duration,
     work: impl AsyncFnOnce(Client, Admin) -> T + 'static,
 ) -> T {
@@ -65,6 +67,7 @@ pub fn simulate<T: 'static>(
     under_faults(
         seed,
         &Arc::new(variation::site(seed, topology)),
+        wall_start,
         |sim, servers, client| {
             client.slept.add(start);
             let slot = RecorderSlot::default();

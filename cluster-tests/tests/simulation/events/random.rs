@@ -49,11 +49,17 @@ struct Source {
 
 pub fn run(seed: u64) -> Outcome {
     ledger::check_violations_are_found();
-    let source = simulate(seed, SOURCE, START, run_source);
-    let digest = simulate(!seed, TARGET, source.end, async move |client, admin| {
-        let restored = run_target(client, admin, &source).await;
-        BuildHasherDefault::<DefaultHasher>::default().hash_one((&source.arrivals, restored))
-    });
+    let source = simulate(seed, SOURCE, Duration::ZERO, START, run_source);
+    let digest = simulate(
+        !seed,
+        TARGET,
+        Duration::ZERO,
+        source.end,
+        async move |client, admin| {
+            let restored = run_target(client, admin, &source).await;
+            BuildHasherDefault::<DefaultHasher>::default().hash_one((&source.arrivals, restored))
+        },
+    );
     Outcome::Checked { digest }
 }
 

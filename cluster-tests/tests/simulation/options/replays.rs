@@ -27,9 +27,6 @@ const BATCH: usize = 4;
 /// Between two checks of a replay's progress, and two receives.
 const POLL: Duration = Duration::from_millis(500);
 
-/// More than the majority of wall clocks is off.
-const CLOCK_MARGIN: Duration = Duration::from_secs(1);
-
 /// A FIFO queue with a history.
 #[derive(Clone)]
 pub struct History {
@@ -158,7 +155,6 @@ impl Archive {
                 query::elements(&response, "entry").find(|it| it.contains("BeginningArchiveTime"));
             let start = entry.and_then(|it| query::text(it, "value"));
             let start = start.context("no BeginningArchiveTime")?.into_owned();
-            sleep(CLOCK_MARGIN).await;
             anyhow::Ok(Self { arn, start })
         })
         .await

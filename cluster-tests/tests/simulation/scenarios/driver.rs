@@ -65,7 +65,7 @@ impl Driver {
             ..topology
         }));
         let mut rng = StdRng::seed_from_u64(seed);
-        let mut sim = simulation(seed, LONGEST_RUN);
+        let mut sim = simulation(seed, LONGEST_RUN, Duration::ZERO);
         let slept = Slept::default();
         let machines = (1..=topology.router()).map(|number| {
             let clocks = MachineClocks::new(0, 0, slept.clone());

@@ -9,6 +9,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{QueueOptions, SubscriptionId};
 use hikyaku_sns::archive::timestamp;
+use hikyaku_test_node::PausedClock;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -113,6 +114,20 @@ impl Archive {
             .map(|it| (number(it), it["Attributes"]["Hikyaku.ReplayOf"].is_string()))
             .collect()
     }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_replay_from_the_beginning_has_messages_that_a_slow_clock_dated_earlier() {
+    let archive = Archive::start().await;
+    let members = json!({ "TopicArn": archive.topic });
+    let topic = archive.fixture.sns(ALICE, "GetTopicAttributes", members);
+    let beginning = topic.await["Attributes"]["BeginningArchiveTime"].take();
+    PausedClock::set_back(Duration::from_secs(10));
+    archive.publish(0..2).await;
+    let subscription = archive.subscribe().await;
+    let period = json!({ "StartingPoint": beginning });
+    archive.replay(&subscription, period).await;
+    assert_eq!(archive.arrived().await, "01");
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
