@@ -27,7 +27,7 @@ pub(super) fn order(
     attributes: &mut BTreeMap<String, String>,
 ) -> Result<(), SnsError> {
     let now_ms = call.node.clock().wall_ms();
-    let period = SubscriptionAttributes(attributes).replay_period();
+    let period = period_to_replay(call, attributes);
     if let Some((from_ms, until_ms)) = period {
         if call.topic()?.options().history_seconds.is_none() {
             return Err(SnsError::invalid(
@@ -46,6 +46,20 @@ pub(super) fn order(
     }
     record.set_replay(attributes, period, now_ms);
     Ok(())
+}
+
+/// The policy's period. If that includes the archive's beginning, it starts at 0, because a clock that is behind dates the
+/// first messages earlier.
+fn period_to_replay(
+    call: &Call<'_>,
+    attributes: &BTreeMap<String, String>,
+) -> Option<(u64, Option<u64>)> {
+    let (from_ms, until_ms) = SubscriptionAttributes(attributes).replay_period()?;
+    let is_from_beginning = call.topic().is_ok_and(|topic| {
+        let start_ms = topic.history_start_ms(0).unwrap_or(0);
+        from_ms <= start_ms.max(topic.created_at_ms)
+    });
+    Some((if is_from_beginning { 0 } else { from_ms }, until_ms))
 }
 
 /// Whether the call's subscription has a running replay that was ordered a moment ago.
@@ -97,9 +111,7 @@ pub(super) fn check_concurrent(
     has_just_started: bool,
 ) -> Result<(), SnsError> {
     let is_concurrent = has_just_started || latest.replay() != call.subscription()?.replay();
-    let periods = latest
-        .replay()
-        .zip(SubscriptionAttributes(attributes).replay_period());
+    let periods = latest.replay().zip(period_to_replay(call, attributes));
     if is_concurrent && periods.is_some_and(|(order, new)| (order.from_ms, order.until_ms) != new) {
         return Err(SnsError::new(
             ErrorCode::InvalidState,
