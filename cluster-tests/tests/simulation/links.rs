@@ -12,8 +12,6 @@ use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Sleep, sleep};
 use turmoil::net::TcpStream;
 
-use super::rare_paths;
-
 /// How often a blocked connection is retried, like a retransmission of TCP.
 const RETRANSMIT: Duration = Duration::from_millis(200);
 
@@ -136,10 +134,6 @@ impl AsyncWrite for ShapedStream {
         context: &mut Context<'_>,
         mut bytes: &[u8],
     ) -> Poll<io::Result<usize>> {
-        if rare_paths::is_disconnected() {
-            // No waker is needed: the process is killed after this tick.
-            return Poll::Pending;
-        }
         ready!(poll_delay(&mut self.write_delay, context));
         if self
             .links

@@ -25,17 +25,12 @@ const RARE_PATH: &str = "rare_path";
 const CRASH_POINT: &str = "crash_point";
 
 /// The share of aimed crashes that interrupt an append, because few of those tear it.
-const APPEND_SHARE: f64 = 0.25;
-
-/// A process outlives its halted disk until the end of the tick. After a crash at this point it must not reach its peers
-/// either, or a leader would still replicate the entry that ends the joint membership.
-const DISCONNECTING_POINT: &str = "membership_joint_applied";
+const APPEND_SHARE: f64 = 0.15;
 
 static STATE: Mutex<State> = Mutex::new(State {
     counts: BTreeMap::new(),
     aims: VecDeque::new(),
     disks: Vec::new(),
-    disconnected: None,
 });
 
 struct State {
@@ -45,8 +40,6 @@ struct State {
     aims: VecDeque<Option<&'static str>>,
     /// Each process has a runtime of its own.
     disks: Vec<(runtime::Id, Weak<SimDisk>)>,
-    /// The latest process that crashed at [`DISCONNECTING_POINT`].
-    disconnected: Option<runtime::Id>,
 }
 
 struct Markers;
@@ -83,11 +76,6 @@ pub fn end_oldest_aim() {
     state().aims.pop_front();
 }
 
-/// Whether the calling process has crashed, and may send nothing more to its peers.
-pub fn is_disconnected() -> bool {
-    state().disconnected == Some(Handle::current().id())
-}
-
 /// Prints a line for each rare path and crash point, which the long runs add up.
 pub fn print_counts() {
     let state = state();
@@ -108,9 +96,6 @@ impl State {
         let disk = disk.upgrade().filter(|disk| !disk.is_dead())?;
         disk.halt(point);
         *aim = None;
-        if point == DISCONNECTING_POINT {
-            self.disconnected = Some(process);
-        }
         Some(())
     }
 }

@@ -25,8 +25,6 @@ pub const RARE_PATHS: &[&str] = &[
     // A former leader's entry is truncated, or replaced by a snapshot, while its caller waits.
     "proposal_discarded",
     "leader_found_itself_cut_off",
-    // A change of voters was cut short between its two entries, usually by a change of leader.
-    "joint_membership_resumed",
     // Snapshots.
     "snapshot_transfer_interrupted",
     // The receiver continues with the pieces that it already has.
@@ -77,7 +75,8 @@ pub const CRASH_POINTS: &[&str] = &[
     "membership_step_begun",
     // A step before the last, usually the addition of a learner.
     "membership_step_committed",
-    "membership_joint_applied",
+    // On any replica, also when it replays its log.
+    "membership_applied",
     // The group has its new voters, and the metadata does not know yet.
     "membership_change_committed",
     // The removal of a replica is in the log, and its checkpoints still exist.

@@ -233,9 +233,7 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
         let reply = match &entry.payload {
             EntryPayload::Blank => None,
             EntryPayload::Membership(membership) => {
-                if membership.get_joint_config().len() > 1 {
-                    tracing::trace!(target: "crash_point", "membership_joint_applied");
-                }
+                tracing::trace!(target: "crash_point", "membership_applied");
                 state.membership = StoredMembership::new(Some(entry.log_id), membership.clone());
                 None
             }

@@ -1,14 +1,15 @@
 //! Changes the members of a group.
 //!
 //! A change of voters is driven in small steps, each decided anew from what the group's membership is
-//! by then: newcomers become learners, catch up, become voters by joint consensus together with the
+//! by then: newcomers become learners, catch up, become voters together with the
 //! removal of all that are not wanted. So a change that was cut short anywhere, by a deadline or by a
 //! new leader, goes on where it was when it is asked for again; and one that is no longer wanted is
 //! undone by asking for the old voters.
 //!
-//! Two leaders never make two sets of voters out of one that have no majority in common: a new set comes into
-//! force after one that holds it and the old set together. openraft can also write a set at once, which is
-//! not used here.
+//! Two leaders never make two sets of voters out of one that have no majority in common: openraft writes a new
+//! set at once only if each of its majorities overlaps each of the old set's, as when one voter is added or
+//! removed, and only after the leader has committed an entry of its own term. Otherwise a joint membership of
+//! both comes first.
 //!
 //! A newcomer is counted only when it has nearly all of the log: a voter without it would take part
 //! in no quorum for as long as it takes to send it.
@@ -118,7 +119,7 @@ impl<M: Machine> Group<M> {
     /// Makes `goal` (node by replica id) the voters, and the only members; the leader's to do.
     ///
     /// Newcomers must be open on their nodes ([`RaftNode::open_group`]). They are added as learners;
-    /// when they have caught up the voters are changed by joint consensus, and all others are removed
+    /// when they have caught up the voters are changed, and all others are removed
     /// altogether. A leader that is not in the goal answers what it owes, and then hands over.
     ///
     /// Asking again is harmless at any time and goes on with what is left to do, also on another
@@ -183,9 +184,6 @@ impl Change<'_> {
         view: &View,
         changes: ChangeMembers<u64, Placement>,
     ) -> Result<Proposed, MembersError> {
-        if view.sets.len() > 1 {
-            tracing::trace!(target: "rare_path", "joint_membership_resumed");
-        }
         tracing::trace!(target: "crash_point", "membership_step_begun");
         let raft = self.core.raft();
         // Two that change the members at once must not undo each other's steps.

@@ -187,7 +187,7 @@ fn written_voters(member: &Member) -> Vec<Vec<Vec<u64>>> {
 
 /// Else two leaders could each commit a successor of the same voters, with no majority in common.
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn voters_always_follow_voters_with_whom_they_share_a_set() {
+async fn a_change_of_several_voters_passes_through_a_joint_membership() {
     let five = Five::new().await;
     let (node, group) = five.leader().await;
     let others: Vec<u64> = (1..=5).filter(|it| *it != node).collect();
