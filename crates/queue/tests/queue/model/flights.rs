@@ -43,7 +43,9 @@ impl Flights {
     /// The time in flight, halved at the end of each minute.
     pub fn recent(&self, now: u64) -> i64 {
         let mut recent = 0;
-        let mut from = self.since;
+        // The minutes before the first change add nothing.
+        let first_change = self.changes.iter().map(|(at, _)| *at).min();
+        let mut from = first_change.unwrap_or(now).min(now).max(self.since);
         while from / MINUTE < now / MINUTE {
             let to = (from / MINUTE + 1) * MINUTE;
             recent = (recent + self.between(from, to)) / 2;
