@@ -13,7 +13,7 @@ pub(super) async fn read_snapshot(
     request: wire::ReadSnapshotRequest,
 ) -> Result<wire::SnapshotPage, Status> {
     let node = call.service.node()?;
-    let partitions = node.catalogue().cluster().map_or(0, |it| it.partitions);
+    let partitions = node.router().routes().len() as u32;
     if let Some(partition) = request.partition {
         check_partition(call, partition, partitions)?;
     }
@@ -60,7 +60,7 @@ pub(super) async fn read_bodies(
     request: wire::ReadBodiesRequest,
 ) -> Result<wire::StoredBodies, Status> {
     let node = call.service.node()?;
-    let partitions = node.catalogue().cluster().map_or(0, |it| it.partitions);
+    let partitions = node.router().routes().len() as u32;
     check_partition(call, request.partition, partitions)?;
     call.audit.begin(AuditRule::Buffered).await?;
     let mut rest = node::BackupBodiesRequest {
