@@ -63,8 +63,8 @@ use queue_owners::DeadLetterOwner::{self, Ends, Moves};
 use queues::Kind::{Fifo, FifoByMessageGroup, Standard};
 use runner::{Case, Expected};
 use scenarios::{
-    bootstrap, clocks, connectivity, empty_receives, encryption, flow_control, large_state,
-    life_cycle, limits, outage, power, recovery, relay, slowness, web_identity,
+    bootstrap, clocks, connectivity, empty_catalogue, empty_receives, encryption, flow_control,
+    large_state, life_cycle, limits, outage, power, recovery, relay, slowness, web_identity,
 };
 use site::Topology;
 
@@ -140,6 +140,8 @@ const CASES: &[Case] = cases! {
         encryption::a_node_is_down_during_the_bootstrap;
     "long::scenario_a_log_that_is_corrupted_during_the_bootstrap_is_rebuilt" =>
         bootstrap::a_log_is_corrupted;
+    "scenario_a_backup_finds_every_partition_through_a_router_without_a_catalogue" =>
+        empty_catalogue::a_backup_reads_through_a_new_router;
     "long::scenario_a_restarted_node_serves_with_round_trips_of_over_a_second" =>
         slowness::restart_on_slow_links;
     "long::scenario_a_failover_is_quick_once_slow_links_have_recovered" =>

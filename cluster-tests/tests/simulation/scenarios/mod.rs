@@ -8,6 +8,7 @@ pub mod bootstrap;
 pub mod clocks;
 pub mod connectivity;
 mod driver;
+pub mod empty_catalogue;
 pub mod empty_receives;
 pub mod encryption;
 mod fanouts;
