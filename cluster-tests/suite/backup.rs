@@ -15,6 +15,7 @@ mod listing;
 mod model;
 pub mod node;
 mod order;
+mod partition_count;
 mod port;
 mod revocations;
 mod schedules;
