@@ -45,6 +45,13 @@ pub(crate) async fn of_cluster(
             whole.format_level
         )));
     }
+    // Releases up to 0.18.0 count the partitions in a catalogue that may still be empty. A backup would copy no message.
+    if whole.partitions == 0 {
+        return Err(BackupError::Cluster(
+            "the server reported 0 partitions because it had not yet received the cluster's metadata; run the command again"
+                .to_owned(),
+        ));
+    }
     let mut records = Records::default();
     add(
         &mut records,
