@@ -318,7 +318,12 @@ async fn start_node(
     // The first replicas of a quarantined log may have voted. The others bootstrap the groups without them, if they are a
     // majority, and then replace them.
     let replicas = settings.founders.len().min(settings.replication.into());
-    if replicas >= 3 && log.lost_its_records().map_err(RunError::Membership)? {
+    let has_others = founding.founds_groups() && replicas >= 3;
+    if has_others && log.lost_its_records().map_err(RunError::Membership)? {
+        tracing::warn!(
+            "the log was corrupted during cluster bootstrap: if that affects a majority of the nodes, bootstrap the cluster \
+             again on empty volumes"
+        );
         founding.groups_founded().map_err(RunError::Membership)?;
     }
     settings.founds_groups = founding.founds_groups();

@@ -57,7 +57,9 @@ fn period_to_replay(
     let (from_ms, until_ms) = SubscriptionAttributes(attributes).replay_period()?;
     let is_from_beginning = call.topic().is_ok_and(|topic| {
         let start_ms = topic.history_start_ms(0).unwrap_or(0);
-        from_ms <= start_ms.max(topic.created_at_ms)
+        // A beginning in the future was dated by clocks that have since been set back.
+        let latest_ms = call.node.clock().wall_ms() + CLOCK_SKEW_MS;
+        (from_ms..=latest_ms).contains(&start_ms.max(topic.created_at_ms))
     });
     Some((if is_from_beginning { 0 } else { from_ms }, until_ms))
 }
