@@ -206,7 +206,7 @@ impl Router {
         let wait_until = (!request.wait.is_zero()).then(|| started + request.wait);
         let mut command = None;
         let request_id = RequestId::at(route.now_ms().unwrap_or(0), self.entropy.draw_u128());
-        let receive = UnreadReceive {
+        let mut receive = UnreadReceive {
             partition: request.partition,
             queue: request.queue,
             receive: request_id,
@@ -254,7 +254,7 @@ impl Router {
                         let returned = matches!(result, Err(CallError::NoRoom { .. }));
                         let found = result_for_caller(result, no_effect);
                         if found.is_ok() || returned {
-                            guard.answered();
+                            receive = guard.answered().unwrap_or(receive);
                         }
                         let Found { reply, delivered } = found?;
                         return Ok(Routed {

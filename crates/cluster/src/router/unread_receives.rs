@@ -79,9 +79,9 @@ impl<'a> ReceiveGuard<'a> {
         }
     }
 
-    /// The answer is here. Its owner returns the messages that it does not use.
-    pub fn answered(mut self) {
-        self.receive = None;
+    /// The answer is here. Its owner returns the messages that it does not use, with the receive as the retries left it.
+    pub fn answered(mut self) -> Option<UnreadReceive> {
+        self.receive.take()
     }
 }
 

@@ -6,12 +6,13 @@ use std::time::Duration;
 use hikyaku_cluster::{BodyMemory, CallError, Node, Outgoing, ReceiveError, Received};
 use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_raft::Net;
-use hikyaku_test_node::{NodeBuilder, Wires};
+use hikyaku_test_node::{LinkState, NodeBuilder, Wires};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use super::support::{
     Expect, bodies, cluster, delete_all, disks, drain, leader_of, lose, message, queue, read_queue,
-    send, spawn_long_poll, start_ready, up_to, waiting,
+    receive_operation, send, spawn_long_poll, start_ready, up_to, waiting,
 };
 
 /// The id of the router.
@@ -234,4 +235,32 @@ async fn long_polls_that_are_read_in_turn_hide_no_message() {
         (counts.in_flight, counts.visible),
         (delivered, 30 - delivered)
     );
+}
+
+/// A partition takes back no messages that it handed out twice, so no return of them may count as confirmed.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_receive_that_was_retried_is_not_returnable() {
+    let wires = Wires::default();
+    let nodes = cluster(&wires, &disks()).await;
+    let router = start_ready(NodeBuilder::router(Arc::new(wires.used_by(ROUTER)), ROUTER)).await;
+    let orders = queue(&router, "orders", false).await;
+    send(&router, &orders, vec![message(1), message(2)]).await;
+    let request = router.request(&orders, orders.descriptor.spread[0], receive_operation(1));
+    let first = router.router().call(&request).await.expect("received");
+    assert!(first.receive.returnable_until > Instant::now());
+
+    for node in &nodes {
+        wires.one_way(node.id(), ROUTER, LinkState::Drops);
+    }
+    let recover = async {
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        for node in &nodes {
+            wires.between(ROUTER, node.id(), LinkState::Up);
+            wires.reset(ROUTER, node.id());
+        }
+    };
+    let (retried, ()) = tokio::join!(router.router().call(&request), recover);
+    let retried = retried.expect("received");
+    assert_eq!(retried.delivered.len(), 1);
+    assert!(retried.receive.returnable_until <= Instant::now());
 }
