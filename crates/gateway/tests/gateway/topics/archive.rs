@@ -131,6 +131,19 @@ async fn a_replay_from_the_beginning_has_messages_that_a_slow_clock_dated_earlie
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_beginning_in_the_future_does_not_extend_a_replay() {
+    let archive = Archive::start().await;
+    PausedClock::set_back(Duration::from_secs(3600));
+    archive.publish(0..1).await;
+    let start = archive.pause().await;
+    archive.publish(1..2).await;
+    let subscription = archive.subscribe().await;
+    let period = json!({ "StartingPoint": start });
+    archive.replay(&subscription, period).await;
+    assert_eq!(archive.arrived().await, "1");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn after_an_ending_point_nothing_follows_until_a_replay_without_one() {
     let archive = Archive::start().await;
     archive.publish(0..1).await;
