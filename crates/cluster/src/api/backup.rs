@@ -127,7 +127,7 @@ impl Node {
 
     /// Records that a backup has just completed. Returns false in a cluster below the level of internal queues.
     pub async fn record_backup(&self) -> Result<bool, ControlUnavailable> {
-        if !self.wait_for_level(Feature::Journals.level()).await {
+        if !self.confirm_level(Feature::Journals.level()).await? {
             return Ok(false);
         }
         let create = CreateQueue {

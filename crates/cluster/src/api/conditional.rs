@@ -61,12 +61,9 @@ impl Node {
             .max_by_key(|limit| limit.level());
         if let Some(limit) = newest
             && limit.level() > Feature::TenantLimits.level()
-            && !self.wait_for_level(limit.level()).await
+            && !self.confirm_level(limit.level()).await?
         {
-            self.read_barrier().await?;
-            if self.catalogue().formats() < limit.level() {
-                return Err(ControlError::Refused(ChangeError::LimitNotFinalized(limit)));
-            }
+            return Err(ControlError::Refused(ChangeError::LimitNotFinalized(limit)));
         }
         Ok(())
     }

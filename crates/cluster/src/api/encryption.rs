@@ -214,7 +214,7 @@ impl Node {
 
     /// Keeps commands out of the log while some member could not decode them. The catalogue is current afterwards.
     async fn require_encryption_level(&self) -> Result<(), ChangeKeysError> {
-        let is_supported = self.wait_for_level(Feature::Encryption.level()).await;
+        let is_supported = self.confirm_level(Feature::Encryption.level()).await?;
         self.read_barrier().await?;
         Ok(is_supported
             .then_some(())

@@ -164,13 +164,22 @@ impl Node {
     }
 
     async fn wait_for_feature(&self, feature: Feature) -> Result<(), OperateError> {
-        let is_supported = self.wait_for_level(feature.level()).await;
+        let is_supported = self.confirm_level(feature.level()).await?;
         is_supported
             .then_some(())
             .ok_or(OperateError::EarlierMember)
     }
 
-    /// Whether the cluster has this format level, or reaches it within [`FORMATS_WAIT`].
+    /// Like [`Self::wait_for_level`], but false only if the metadata leader confirms it, so a request may be rejected for it.
+    pub async fn confirm_level(&self, level: FormatLevel) -> Result<bool, ControlUnavailable> {
+        if self.wait_for_level(level).await {
+            return Ok(true);
+        }
+        self.read_barrier().await?;
+        Ok(self.catalogue().formats() >= level)
+    }
+
+    /// Whether this node's catalogue has this format level, or reaches it within [`FORMATS_WAIT`].
     pub async fn wait_for_level(&self, level: FormatLevel) -> bool {
         let until = Instant::now() + FORMATS_WAIT;
         while self.catalogue().formats() < level {

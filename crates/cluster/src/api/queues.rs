@@ -43,14 +43,22 @@ impl Node {
     }
 
     /// Keeps attributes out of the log while some member could not decode them.
-    pub async fn check_level(&self, attributes: &Attributes) -> Result<(), AttributeError> {
+    pub async fn check_level<E: std::error::Error + From<AttributeError>>(
+        &self,
+        attributes: &Attributes,
+    ) -> Result<(), ControlError<E>> {
         self.require_level(attributes.tagged.required_level()).await
     }
 
-    async fn require_level(&self, level: FormatLevel) -> Result<(), AttributeError> {
-        match self.wait_for_level(level).await {
+    async fn require_level<E: std::error::Error + From<AttributeError>>(
+        &self,
+        level: FormatLevel,
+    ) -> Result<(), ControlError<E>> {
+        match self.confirm_level(level).await? {
             true => Ok(()),
-            false => Err(AttributeError::RequiresLevel(level)),
+            false => Err(ControlError::Refused(
+                AttributeError::RequiresLevel(level).into(),
+            )),
         }
     }
 
@@ -104,8 +112,8 @@ impl Node {
         queue: CreateQueue,
         limit: Option<u64>,
     ) -> Result<QueueId, ControlError<CreateQueueError>> {
-        let supported = self.check_level(&queue.attributes).await;
-        supported.map_err(|error| ControlError::Refused(error.into()))?;
+        self.check_level::<CreateQueueError>(&queue.attributes)
+            .await?;
         let is_exact = self.catalogue().formats().supports(Feature::TenantLimits);
         let created = match limit.filter(|_| is_exact) {
             Some(limit) => {
@@ -137,15 +145,15 @@ impl Node {
         &self,
         change: SetAttributes,
     ) -> Result<(), ControlError<SetAttributesError>> {
-        let supported = self.check_level(&change.attributes).await;
-        supported.map_err(|error| ControlError::Refused(error.into()))?;
+        self.check_level::<SetAttributesError>(&change.attributes)
+            .await?;
         let queue = change.queue;
         let version = self.execute(change).await?;
         Ok(self.control().wait_delivered(queue, version).await?)
     }
 
     /// Fails unless the format level lets tags set options.
-    pub async fn check_option_tags(&self) -> Result<(), AttributeError> {
+    pub async fn check_option_tags(&self) -> Result<(), ControlError<SetAttributesError>> {
         self.require_level(Feature::OptionTags.level()).await
     }
 
@@ -155,10 +163,8 @@ impl Node {
         change: ChangeOptions,
     ) -> Result<(), ControlError<ChangeOptionsError>> {
         let level = change.attributes.tagged.required_level();
-        let supported = self
-            .require_level(level.max(Feature::OptionTags.level()))
-            .await;
-        supported.map_err(|error| ControlError::Refused(error.into()))?;
+        self.require_level::<ChangeOptionsError>(level.max(Feature::OptionTags.level()))
+            .await?;
         let queue = change.queue;
         let version = self.execute(change).await?;
         Ok(self.control().wait_delivered(queue, version).await?)

@@ -28,8 +28,8 @@ pub type Prepared = (u64, RestoredMessage, Bytes);
 
 impl Node {
     /// Whether the cluster's format level allows a restore. No command of a restore may be proposed otherwise.
-    pub async fn supports_restore(&self) -> bool {
-        self.wait_for_level(Feature::Restore.level()).await
+    pub async fn supports_restore(&self) -> Result<bool, ControlUnavailable> {
+        self.confirm_level(Feature::Restore.level()).await
     }
 
     /// Unwraps the data keys of a record for one request. Fails only if the key service is unreachable.

@@ -1,5 +1,7 @@
 //! Tenants, plans, access keys and tokens, for operators and the gateway.
 
+use std::time::Duration;
+
 use hikyaku_metadata::{
     ChangeAccessKey, ChangeAccessKeyError, CreateAccessKey, CreateAccessKeyError,
     CreateRestrictedKey, CreateTenant, CreateTenantError, CreateToken, DEFAULT_TENANT_NAME,
@@ -19,6 +21,11 @@ impl Node {
         let heard = self.control().heard();
         heard.is_some_and(|age| age <= TRUSTED_FOR)
             && self.catalogue().is_confirmed_within(TRUSTED_FOR)
+    }
+
+    /// Whether the metadata leader has confirmed this node's catalogue since it was loaded, however long ago.
+    pub fn has_confirmed_catalogue(&self) -> bool {
+        self.catalogue().is_confirmed_within(Duration::MAX)
     }
 
     /// Waits until this node's catalogue has every change that was acknowledged before.
@@ -41,12 +48,8 @@ impl Node {
         too_early: E,
         command: impl TypedCommand<Reply = Result<T, E>>,
     ) -> Result<T, ControlError<E>> {
-        if !self.wait_for_level(feature.level()).await {
-            // Without a leader, a restarted node cannot tell whether the cluster is finalized.
-            self.read_barrier().await?;
-            if !self.catalogue().formats().supports(feature) {
-                return Err(ControlError::Refused(too_early));
-            }
+        if !self.confirm_level(feature.level()).await? {
+            return Err(ControlError::Refused(too_early));
         }
         self.execute(command).await
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{ControlError, Node, PartitionHandle};
+use hikyaku_cluster::{ControlError, ControlUnavailable, Node, PartitionHandle};
 use hikyaku_metadata::{self as metadata, Envelope, JoinNode, JoinNodeError, Reply};
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::submit_response::Result as Submitted;
@@ -156,7 +156,10 @@ async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     assert_eq!(update.await, Err(ControlError::Refused(of_topic)));
     assert_eq!(set.await, Err(ControlError::Refused(rejected.into())));
     let rejected = metadata::AttributeError::RequiresLevel(Feature::OptionTags.level());
-    assert_eq!(late.check_option_tags().await, Err(rejected));
+    assert_eq!(
+        late.check_option_tags().await,
+        Err(ControlError::Refused(rejected.into()))
+    );
 
     check_conditions_before_finalizing(&late).await;
     super::event_sources::check_before_finalizing(&late).await;
@@ -191,6 +194,21 @@ async fn usage_blames_the_level_only_if_the_node_can_confirm_it() {
         records(&first).usage(query).await,
         Err(JournalError::NotFinalized.into())
     );
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_router_without_a_catalogue_does_not_blame_the_level() {
+    let wires = Wires::default();
+    let router = NodeBuilder::router(Arc::new(wires.clone()), 9)
+        .start()
+        .await;
+    let unavailable = ControlError::Unavailable(ControlUnavailable);
+    assert_eq!(router.check_option_tags().await, Err(unavailable));
+    assert_eq!(router.supports_restore().await, Err(ControlUnavailable));
+    assert_eq!(router.record_backup().await, Err(ControlUnavailable));
+
+    let _nodes = cluster(&wires, &disks()).await;
+    assert_eq!(router.check_option_tags().await, Ok(()));
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

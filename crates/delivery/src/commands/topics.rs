@@ -70,7 +70,7 @@ impl Delivery {
         &self,
         create: CreateTopic,
     ) -> Result<QueueId, ControlError<TopicError>> {
-        if !self.node.wait_for_level(Feature::Topics.level()).await {
+        if !self.node.confirm_level(Feature::Topics.level()).await? {
             return Err(ControlError::Refused(TopicError::NotFinalized));
         }
         self.check_topic_level(&create.topic.attributes).await?;
@@ -89,7 +89,10 @@ impl Delivery {
         attributes: &Attributes,
     ) -> Result<(), ControlError<TopicError>> {
         let supported = self.node.check_level(attributes).await;
-        supported.map_err(|error| ControlError::Refused(TopicError::Queue(error.into())))
+        supported.map_err(|error| match error {
+            ControlError::Refused(error) => ControlError::Refused(TopicError::Queue(error)),
+            ControlError::Unavailable(unavailable) => unavailable.into(),
+        })
     }
 
     /// Changes the subscriptions of a topic. Returns when the change applies to every later publish.

@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 
 use hikyaku_aws::arn::AccountId;
-use hikyaku_cluster::Node;
+use hikyaku_aws::error::AwsError;
+use hikyaku_cluster::{ControlUnavailable, Node};
 use hikyaku_metadata::AttributeError;
 use hikyaku_metadata::QueueRole;
 use hikyaku_metadata::{Attributes, Feature, QueueRecord, SubscriptionRecord, SubscriptionState};
@@ -87,27 +88,42 @@ pub fn skips_full_subscribers(node: &Node, source: &QueueRecord) -> bool {
             .supports(Feature::FullSubscribers)
 }
 
-/// Checks the tag that sets `Hikyaku.OnFullSubscriber`, if it is among these. The error is for the client.
-pub async fn check_tags(node: &Node, tags: &BTreeMap<String, String>) -> Result<(), String> {
+/// Checks the tag that sets `Hikyaku.OnFullSubscriber`, if it is among these. `invalid` makes the service's error from a message.
+pub async fn check_tags<E: From<AwsError>>(
+    node: &Node,
+    tags: &BTreeMap<String, String>,
+    invalid: fn(String) -> E,
+) -> Result<(), E> {
     if let Some(key) = tags
         .keys()
         .find(|key| near_miss(key, [ON_FULL_SUBSCRIBER]).is_some())
     {
-        return Err(format!(
+        return Err(invalid(format!(
             "{key}: unknown option. Did you mean {ON_FULL_SUBSCRIBER}?"
-        ));
+        )));
     }
     let Some(value) = tags.get(ON_FULL_SUBSCRIBER) else {
         return Ok(());
     };
-    check_on_full_subscriber(value)?;
-    let level = Feature::FullSubscribers.level();
-    match node.wait_for_level(level).await {
-        true => Ok(()),
-        false => Err(format!(
-            "{ON_FULL_SUBSCRIBER}: {}",
+    check_on_full_subscriber(value).map_err(invalid)?;
+    require_feature(node, Feature::FullSubscribers, ON_FULL_SUBSCRIBER, invalid).await
+}
+
+/// Rejects the part of a request that `what` names, while a node may run a release without the feature.
+pub async fn require_feature<E: From<AwsError>>(
+    node: &Node,
+    feature: Feature,
+    what: &str,
+    invalid: fn(String) -> E,
+) -> Result<(), E> {
+    let level = feature.level();
+    match node.confirm_level(level).await {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(invalid(format!(
+            "{what}: {}",
             AttributeError::RequiresLevel(level)
-        )),
+        ))),
+        Err(ControlUnavailable) => Err(AwsError::service_unavailable().into()),
     }
 }
 

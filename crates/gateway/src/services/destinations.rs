@@ -1,19 +1,21 @@
 //! What subscriptions, rules and schedules share about the queues, topics and buses that they name.
 
 use hikyaku_aws::arn::Arn;
+use hikyaku_aws::error::AwsError;
 use hikyaku_delivery::address::Address;
-use hikyaku_metadata::{AttributeError, Feature};
+use hikyaku_delivery::records::require_feature;
+use hikyaku_metadata::Feature;
 
 use crate::context::RequestContext;
 
 impl<A, G> RequestContext<'_, A, G> {
-    /// Rejects a form that earlier releases cannot read, while a node may still run one. The error is for the client.
-    pub(crate) async fn require_extended_forms(&self, what: &str) -> Result<(), String> {
-        let level = Feature::ExtendedForms.level();
-        match self.node.wait_for_level(level).await {
-            true => Ok(()),
-            false => Err(format!("{what}: {}", AttributeError::RequiresLevel(level))),
-        }
+    /// Rejects a form that earlier releases cannot read, while a node may still run one.
+    pub(crate) async fn require_extended_forms<E: From<AwsError>>(
+        &self,
+        what: &str,
+        invalid: fn(String) -> E,
+    ) -> Result<(), E> {
+        require_feature(self.node, Feature::ExtendedForms, what, invalid).await
     }
 
     /// AWS accepts such a queue, and it may be created later. Whether that of another tenant exists is not revealed.

@@ -6,12 +6,13 @@ use hikyaku_cluster::Node;
 use hikyaku_metadata::RestoreError;
 use tonic::Status;
 
+use crate::operations::request::unavailable;
 use crate::service::Call;
 
 /// This node, if its cluster can be restored into.
 pub(super) async fn finalized_node(call: &Call<'_>) -> Result<Arc<Node>, Status> {
     let node = call.service.node()?;
-    match node.supports_restore().await {
+    match node.supports_restore().await.map_err(unavailable)? {
         true => Ok(node),
         false => Err(Status::failed_precondition(
             RestoreError::NotFinalized.to_string(),

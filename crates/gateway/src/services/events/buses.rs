@@ -24,9 +24,7 @@ pub(super) async fn create(
     tags: Tags,
 ) -> Result<CreatedBus, EventsError> {
     let name = &call.resources().bus_name;
-    check_tags(call.node, &tags)
-        .await
-        .map_err(EventsError::validation)?;
+    check_tags(call.node, &tags, EventsError::validation).await?;
     let command = CreateSource {
         definition: settings.encode(),
         tags,
@@ -99,9 +97,7 @@ pub(super) async fn delete(call: &Call<'_>) -> Result<(), EventsError> {
 
 pub(super) async fn change(call: &Call<'_>, change: SourceChange) -> Result<(), EventsError> {
     if let SourceChange::Tag(tags) = &change {
-        check_tags(call.node, tags)
-            .await
-            .map_err(EventsError::validation)?;
+        check_tags(call.node, tags, EventsError::validation).await?;
     }
     let bus = id_for_write(call).await?;
     let changed = call.node.change_source(bus, change).await;

@@ -83,9 +83,8 @@ async fn key_for_write(call: &Call<'_>) -> Result<RuleKey, EventsError> {
 
 async fn definition_change(call: &Call<'_>, put: PutRule) -> Result<RuleChange, EventsError> {
     if put.is_extended() {
-        call.require_extended_forms("this pattern or expression")
-            .await
-            .map_err(EventsError::validation)?;
+        call.require_extended_forms("this pattern or expression", EventsError::validation)
+            .await?;
     }
     let definition = Rule {
         region: call.region.to_owned(),
@@ -146,9 +145,8 @@ async fn check_target(call: &Call<'_>, target: &Target) -> Result<(), EventsErro
         )));
     }
     if target.is_extended() {
-        call.require_extended_forms("a path with .*")
-            .await
-            .map_err(EventsError::validation)?;
+        call.require_extended_forms("a path with .*", EventsError::validation)
+            .await?;
     }
     if let Some(queue) = target.dead_letter_arn() {
         call.warn_if_dead_letter_queue_is_missing(&owner, queue);

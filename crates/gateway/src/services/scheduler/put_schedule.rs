@@ -142,9 +142,11 @@ async fn check(
         call.warn_if_dead_letter_queue_is_missing(&arn.to_string(), queue);
     }
     if schedule.is_extended(&samples) {
-        call.require_extended_forms("this expression, time zone or target")
-            .await
-            .map_err(SchedulerError::validation)?;
+        call.require_extended_forms(
+            "this expression, time zone or target",
+            SchedulerError::validation,
+        )
+        .await?;
     }
     Ok(())
 }

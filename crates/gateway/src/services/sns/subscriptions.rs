@@ -207,9 +207,8 @@ async fn check_attributes(
     redrive: Option<&String>,
 ) -> Result<(), SnsError> {
     if policy.is_some_and(|policy| filter::is_extended(policy)) {
-        call.require_extended_forms(FILTER)
-            .await
-            .map_err(SnsError::invalid)?;
+        call.require_extended_forms(FILTER, SnsError::invalid)
+            .await?;
     }
     let redrive = redrive.map(|policy| (REDRIVE.to_owned(), policy.clone()));
     if let Some(queue) = SubscriptionAttributes(&redrive.into_iter().collect()).dead_letter_queue()

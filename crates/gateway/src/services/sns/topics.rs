@@ -31,9 +31,7 @@ pub(crate) async fn create(
     tags: Tags,
 ) -> Result<TopicArn, SnsError> {
     let given = TopicAttributes::of_new(name, given)?;
-    check_tags(call.node, &tags)
-        .await
-        .map_err(SnsError::invalid)?;
+    check_tags(call.node, &tags, SnsError::invalid).await?;
     let arn = TopicArn {
         region: call.region.to_owned(),
         account: call.tenant.account.clone(),
@@ -214,9 +212,7 @@ async fn update(
 
 pub(crate) async fn tag(call: &Call<'_>, tags: Tags) -> Result<(), SnsError> {
     let queue = call.topic()?.descriptor.id;
-    check_tags(call.node, &tags)
-        .await
-        .map_err(SnsError::invalid)?;
+    check_tags(call.node, &tags, SnsError::invalid).await?;
     call.node
         .tag_queue(TagQueue { queue, tags })
         .await

@@ -95,7 +95,7 @@ async fn create(request: &CreateQueue, call: &Call<'_>) -> Result<(), SqsError> 
     let result = request.attributes.with(&by_tags)?;
     if by_tags.mentions_option() {
         let supported = call.node.check_option_tags().await;
-        supported.map_err(attributes::refusal)?;
+        supported.map_err(attributes::of_change)?;
     }
     let command = metadata::CreateQueue {
         tenant: call.tenant.id,

@@ -23,12 +23,13 @@ const ATTEMPTS: usize = 32;
 
 /// Whether the format level lets tags control options. A router learns the level shortly after the records, so it waits
 /// for it if the queue has such a tag.
-pub(super) async fn tags_apply(call: &Call<'_>, record: &QueueRecord) -> bool {
+pub(super) async fn tags_apply(call: &Call<'_>, record: &QueueRecord) -> Result<bool, SqsError> {
     if record.tags.keys().any(|key| option_of(key).is_some()) {
-        return call.node.check_option_tags().await.is_ok();
+        let confirmed = call.node.confirm_level(Feature::OptionTags.level()).await;
+        return confirmed.map_err(errors::of_control);
     }
     let level = call.node.catalogue().formats();
-    level.supports(Feature::OptionTags)
+    Ok(level.supports(Feature::OptionTags))
 }
 
 /// Stores the tags as `edit` leaves them, and the attributes that it returns. After a concurrent change of the queue,

@@ -21,7 +21,7 @@ pub(super) async fn run(
     queue_policy::check(call, &changes, Some(&queue.settings.policy))?;
     dead_letter_target::check(call, &request.queue.name, &changes, Some(&current)).await?;
     queue_policy::warn_if_unprotected(call, &call.arn_of(&queue), &changes);
-    if changes.mentions_option() && queue_options::tags_apply(call, &queue).await {
+    if changes.mentions_option() && queue_options::tags_apply(call, &queue).await? {
         let edited = queue_options::edit(call, &request.queue, |current, tags| {
             option_tags::check_controlled(&changes, current, tags)?;
             Ok(changes.clone())

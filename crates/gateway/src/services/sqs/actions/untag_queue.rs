@@ -14,7 +14,7 @@ pub(super) async fn run(request: UntagQueue<'_>, call: &Call<'_>) -> Result<Vec<
     let queue = call.read_queue(&request.queue).await?;
     let keys = request.check()?;
     let names_option = keys.iter().any(|key| option_tags::option_of(key).is_some());
-    if names_option && queue_options::tags_apply(call, &queue).await {
+    if names_option && queue_options::tags_apply(call, &queue).await? {
         let edited = queue_options::edit(call, &request.queue, |current, stored| {
             let resets = option_tags::resets_of(&keys, current, stored);
             stored.retain(|key, _| !keys.contains(key));
