@@ -267,8 +267,10 @@ impl Keys {
     fn holder(&self, claim: &Claim, node: Option<&Node>) -> Result<KeyHolder, KeyError> {
         let id = claim.access_key_id();
         match self.holders.get(id) {
+            // This tenant cannot be suspended.
+            Some(holder) if holder.tenant.id == TenantId::DEFAULT => Ok(holder.clone()),
             Some(holder) => {
-                let tenant = node.and_then(|node| node.catalogue().tenant(holder.tenant.id));
+                let tenant = confirmed(node)?.catalogue().tenant(holder.tenant.id);
                 if tenant.is_none_or(|it| it.state == TenantState::Active) {
                     Ok(holder.clone())
                 } else {
@@ -290,7 +292,8 @@ impl Keys {
 
     /// Finds an access key in this node's copy of the metadata.
     fn metadata_holder(&self, id: &str, node: Option<&Node>) -> Result<KeyHolder, KeyError> {
-        let owner = node.and_then(|node| node.catalogue().owner_of_key(id));
+        let node = confirmed(node)?;
+        let owner = node.catalogue().owner_of_key(id);
         let Some(sealing) = &self.sealing else {
             if owner.is_some() {
                 tracing::debug!(
@@ -301,7 +304,7 @@ impl Keys {
             }
             return Err(Refusal::UnknownAccessKey.into());
         };
-        if !node.is_some_and(Node::knows_access_keys) {
+        if !node.knows_access_keys() {
             return Err(KeyError::Unknown);
         }
         let owner = owner.ok_or(Refusal::UnknownAccessKey)?;
@@ -333,6 +336,12 @@ impl Keys {
             is_use_due,
         })
     }
+}
+
+/// The node, unless its catalogue may be empty or as old as its last run, and so lack a key or a suspension.
+fn confirmed(node: Option<&Node>) -> Result<&Node, KeyError> {
+    node.filter(|node| node.has_confirmed_catalogue())
+        .ok_or(KeyError::Unknown)
 }
 
 /// A request whose head was checked.

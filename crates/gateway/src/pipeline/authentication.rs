@@ -34,7 +34,8 @@ impl Pipeline<'_> {
         body: RequestBody,
     ) -> Result<Authenticated, AwsError> {
         let (gateway, outer_host) = (self.gateway, self.client.outer_host);
-        // Stored access keys are unknown during startup. Other requests wait after their body is read, when no read timeout runs.
+        // Only the default tenant's configured keys are known during startup. Its requests wait after their body is read,
+        // when no read timeout runs.
         if !gateway.startup_gate.is_open() && matches!(self.check_head(), Err(KeyError::Unknown)) {
             gateway.startup_gate.wait().await?;
         }

@@ -106,12 +106,17 @@ impl TestServer {
 
     pub async fn start_as(setup: Setup) -> Self {
         let mut builder = NodeBuilder::standalone(&setup.disk);
-        builder.log = setup.log;
-        builder.clock = setup.clock;
+        builder.log = setup.log.clone();
+        builder.clock = Arc::clone(&setup.clock);
         builder.settings.memory_bytes = setup.memory_bytes;
         builder.settings.cooldown_ms = setup.cooldown_ms;
         let node = builder.start().await;
         until("the node is ready", || node.is_ready()).await;
+        Self::in_front_of(node, setup)
+    }
+
+    /// Ignores the settings of the node.
+    pub fn in_front_of(node: Arc<Node>, setup: Setup) -> Self {
         let (_, status) = watch::channel(String::new());
         let mut gateway = Gateway::without_node(status, setup.config, setup.access);
         if let Some(tls) = setup.tls {
