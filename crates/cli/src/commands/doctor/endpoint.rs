@@ -118,6 +118,10 @@ fn refusal(url: &str, code: &str, message: &str) -> Option<String> {
         "InvalidClientTokenId" | "UnrecognizedClientException" | "InvalidAccessKeyId" => format!(
             "the access key is unknown to {url} or disabled: check AWS_ACCESS_KEY_ID against `hikyaku key list`"
         ),
+        "ServiceUnavailable" => format!(
+            "{url} cannot check the access key now, which may be valid: check `hikyaku cluster status`, and that the \
+             node has the sealing key"
+        ),
         "RequestExpired" | "RequestTimeTooSkewed" => skew(message),
         _ if has("Signature expired") || has("Signature not yet current") => skew(message),
         _ if has("valid region") => {
