@@ -52,28 +52,33 @@ pub use webhooks::endpoint::Endpoint;
 
 /// Relays outboxes, delivers to HTTP subscriptions, fires ticks and runs replays until the result is dropped.
 pub fn start(delivery: &Arc<Delivery>) -> Vec<Task> {
-    let (node, supervisor) = (&delivery.node, delivery.node.supervisor());
+    let node = &delivery.node;
     if !node.has_storage() {
         return Vec::new();
     }
     let mut tasks = vec![
-        supervisor.spawn_restarting(
-            "webhooks",
-            delivery.clone(),
-            webhooks::supervisor::supervise,
-        ),
-        supervisor.spawn_restarting("ticks", delivery.clone(), firing::supervise),
-        supervisor.spawn_restarting(
-            "rule_timers",
-            delivery.clone(),
-            firing::maintain_rule_timers,
-        ),
-        supervisor.spawn_restarting("skip_reports", delivery.clone(), routing::skipped::report),
-        supervisor.spawn_restarting("replays", delivery.clone(), replay::supervise),
+        spawn(delivery, "webhooks", webhooks::supervisor::supervise),
+        spawn(delivery, "ticks", firing::supervise),
+        spawn(delivery, "rule_timers", firing::maintain_rule_timers),
+        spawn(delivery, "skip_reports", routing::skipped::report),
+        spawn(delivery, "replays", replay::supervise),
     ];
     for partition in (0..node.router().routes().len() as u32).map(PartitionId) {
         let relay = move |delivery| relay::relay(delivery, partition);
-        tasks.push(supervisor.spawn_restarting("relay", delivery.clone(), relay));
+        tasks.push(spawn(delivery, "relay", relay));
     }
     tasks
+}
+
+/// The task waits for a confirmed catalogue: that of the last run may lack a suspension, or have a grant that was removed.
+fn spawn<F: Future<Output = ()> + Send + 'static>(
+    delivery: &Arc<Delivery>,
+    name: &'static str,
+    run: impl Fn(Arc<Delivery>) -> F + Copy + Send + 'static,
+) -> Task {
+    let supervisor = delivery.node.supervisor();
+    supervisor.spawn_restarting(name, Arc::clone(delivery), move |delivery| async move {
+        delivery.node.catalogue().wait_until_confirmed().await;
+        run(delivery).await;
+    })
 }

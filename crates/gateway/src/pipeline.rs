@@ -279,6 +279,10 @@ impl Pipeline<'_> {
             }
             Input::Query(&form)
         };
+        // The other services route messages by the policies of other tenants.
+        if target.service != ServiceId::Sqs && !delivery.node().catalogue().is_confirmed() {
+            return Err(AwsError::service_unavailable());
+        }
         let request = Admitted {
             target: *target,
             delivery,

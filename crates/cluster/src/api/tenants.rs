@@ -1,7 +1,5 @@
 //! Tenants, plans, access keys and tokens, for operators and the gateway.
 
-use std::time::Duration;
-
 use hikyaku_metadata::{
     ChangeAccessKey, ChangeAccessKeyError, CreateAccessKey, CreateAccessKeyError,
     CreateRestrictedKey, CreateTenant, CreateTenantError, CreateToken, DEFAULT_TENANT_NAME,
@@ -21,11 +19,6 @@ impl Node {
         let heard = self.control().heard();
         heard.is_some_and(|age| age <= TRUSTED_FOR)
             && self.catalogue().is_confirmed_within(TRUSTED_FOR)
-    }
-
-    /// Whether the metadata leader has confirmed this node's catalogue since it was loaded, however long ago.
-    pub fn has_confirmed_catalogue(&self) -> bool {
-        self.catalogue().is_confirmed_within(Duration::MAX)
     }
 
     /// Waits until this node's catalogue has every change that was acknowledged before.

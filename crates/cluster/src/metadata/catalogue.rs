@@ -367,6 +367,19 @@ impl Catalogue {
             .is_some_and(|at| at.elapsed() <= age)
     }
 
+    /// Whether the copy was confirmed since it was loaded, however long ago. Until then it may be empty, or as old as the
+    /// last run of its process.
+    pub fn is_confirmed(&self) -> bool {
+        self.confirmed_at.borrow().is_some()
+    }
+
+    /// Waits until the copy [is confirmed](Self::is_confirmed).
+    pub async fn wait_until_confirmed(&self) {
+        let mut confirmed_at = self.confirmed_at.subscribe();
+        let confirmed = confirmed_at.wait_for(Option::is_some).await;
+        confirmed.expect("the catalogue has the sender");
+    }
+
     /// Marks the copy as belonging to a discarded history. Its records stay until a full reload replaces them.
     pub(super) fn invalidate(&self) {
         let mut state = self.write();

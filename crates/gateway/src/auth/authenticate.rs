@@ -270,7 +270,10 @@ impl Keys {
             // This tenant cannot be suspended.
             Some(holder) if holder.tenant.id == TenantId::DEFAULT => Ok(holder.clone()),
             Some(holder) => {
-                let tenant = confirmed(node)?.catalogue().tenant(holder.tenant.id);
+                let node = node
+                    .filter(|node| node.catalogue().is_confirmed())
+                    .ok_or(KeyError::Unknown)?;
+                let tenant = node.catalogue().tenant(holder.tenant.id);
                 if tenant.is_none_or(|it| it.state == TenantState::Active) {
                     Ok(holder.clone())
                 } else {
@@ -292,7 +295,9 @@ impl Keys {
 
     /// Finds an access key in this node's copy of the metadata.
     fn metadata_holder(&self, id: &str, node: Option<&Node>) -> Result<KeyHolder, KeyError> {
-        let node = confirmed(node)?;
+        let node = node
+            .filter(|node| node.knows_access_keys())
+            .ok_or(KeyError::Unknown)?;
         let owner = node.catalogue().owner_of_key(id);
         let Some(sealing) = &self.sealing else {
             if owner.is_some() {
@@ -304,9 +309,6 @@ impl Keys {
             }
             return Err(Refusal::UnknownAccessKey.into());
         };
-        if !node.knows_access_keys() {
-            return Err(KeyError::Unknown);
-        }
         let owner = owner.ok_or(Refusal::UnknownAccessKey)?;
         let key = owner.keys.get(id).ok_or(Refusal::UnknownAccessKey)?;
         let (now_ms, restrictions) = (self.clock.wall_ms(), &key.restrictions);
@@ -336,12 +338,6 @@ impl Keys {
             is_use_due,
         })
     }
-}
-
-/// The node, unless its catalogue may be empty or as old as its last run, and so lack a key or a suspension.
-fn confirmed(node: Option<&Node>) -> Result<&Node, KeyError> {
-    node.filter(|node| node.has_confirmed_catalogue())
-        .ok_or(KeyError::Unknown)
 }
 
 /// A request whose head was checked.

@@ -8,6 +8,7 @@ use hikyaku_aws::error::{AwsError, CommonCode};
 use hikyaku_aws::policy::{
     ConditionContext, Decision, PolicyAction, PolicyRequest, ResourcePolicy,
 };
+use hikyaku_cluster::Node;
 use hikyaku_metadata::{TenantId, TenantState};
 
 use crate::context::RequestContext;
@@ -86,6 +87,22 @@ pub(super) fn denied(user: &impl Display, action: PolicyAction, arn: &Arn<'_>) -
     let message =
         format!("User: {user} is not authorized to perform: {service}:{name} on resource: {arn}");
     AwsError::new(CommonCode::AccessDenied, message)
+}
+
+/// Runs a decision on another tenant's resource. It has no read barrier, whose duration would reveal what exists, so it needs a
+/// confirmed catalogue, and a rejection is final only if that is recent.
+pub(crate) fn decide_from_catalogue<T, E: From<AwsError>>(
+    node: &Node,
+    decide: impl FnOnce() -> Result<T, E>,
+) -> Result<T, E> {
+    let unavailable = || AwsError::service_unavailable().into();
+    if !node.catalogue().is_confirmed() {
+        return Err(unavailable());
+    }
+    decide().map_err(|rejection| match node.knows_access_keys() {
+        true => rejection,
+        false => unavailable(),
+    })
 }
 
 /// Rejects a request for a resource of another tenant that is suspended. Call it after the policies have allowed the

@@ -65,7 +65,7 @@ pub struct TestServer {
     pub node: Arc<Node>,
     pub records: Arc<Records>,
     pub delivery: Arc<Delivery>,
-    _delivering: Vec<hikyaku_tasks::Task>,
+    pub delivering: Vec<hikyaku_tasks::Task>,
     pub gateway: Arc<Gateway>,
     pub stop: watch::Sender<bool>,
     pub serving: JoinHandle<()>,
@@ -134,7 +134,7 @@ impl TestServer {
         Self {
             node,
             records,
-            _delivering: hikyaku_delivery::start(&delivery),
+            delivering: hikyaku_delivery::start(&delivery),
             delivery,
             gateway,
             serving: tokio::spawn(serving),

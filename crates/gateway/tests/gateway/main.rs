@@ -35,6 +35,7 @@ mod schedules;
 mod serving;
 mod signers;
 mod slow_consumers;
+mod stale_catalogues;
 mod tenant_isolation;
 mod tenant_limits;
 mod tenants;

@@ -1,26 +1,20 @@
 //! Tenants and access keys in the metadata, beside those of the configuration.
 
-use std::sync::Arc;
-use std::time::Duration;
-
-use hikyaku_cluster::{MemoryCopy, Node};
+use hikyaku_cluster::Node;
 use hikyaku_gateway::GatewayConfig;
 use hikyaku_metadata::{
     AccessKeyState, ChangeAccessKey, CreateAccessKey, CreateTenant, SealingKeys, SetTenantState,
     TenantState,
 };
-use hikyaku_storage::SimDisk;
-use hikyaku_test_node::{LinkState, NodeBuilder, Wires};
 use hikyaku_test_support::wait::until;
 use serde_json::json;
-use tokio::time::sleep;
 
-use crate::harness::{Client, Setup, TestServer};
+use crate::harness::{Client, TestServer};
 use crate::signers::{ALICE, BOB, Signer, ask, code, keys_of, sealing};
 use crate::tenant_isolation::assert_isolated;
 use crate::topics::fixture::tenant;
 
-const CAROL: Signer = Signer {
+pub const CAROL: Signer = Signer {
     tenant: "210987654321",
     id: "HIKYCAROL",
     secret: "c2VjcmV0LW9mLWNhcm9sLXNlYWxlZC10aGVyZQ",
@@ -34,8 +28,6 @@ const DAVE: Signer = Signer {
     token: None,
 };
 
-const ROUTER: u64 = 9;
-
 const INVALID: (u16, &str) = (403, "InvalidClientTokenId");
 
 /// A server with these sealing keys.
@@ -47,7 +39,7 @@ async fn server(opens: Option<SealingKeys>) -> TestServer {
     TestServer::start_guarded(access, GatewayConfig::default()).await
 }
 
-async fn create(node: &Node, signer: Signer, name: &str) {
+pub async fn create(node: &Node, signer: Signer, name: &str) {
     let create = CreateTenant {
         tenant: tenant(signer),
         name: name.to_owned(),
@@ -131,64 +123,6 @@ async fn suspending_a_tenant_refuses_its_configured_keys_too() {
     assert_admitted(&mut client, ALICE).await;
     set(node, BOB, TenantState::Active).await;
     assert_admitted(&mut client, BOB).await;
-}
-
-/// A router of a cluster whose nodes are cut off from it.
-async fn isolated_router(wires: &Wires, catalogue: &Arc<MemoryCopy>) -> TestServer {
-    link_router(wires, LinkState::Drops);
-    let mut builder = NodeBuilder::router(Arc::new(wires.used_by(ROUTER)), ROUTER);
-    builder.catalogue = Arc::clone(catalogue) as _;
-    let setup = Setup {
-        access: keys_of(&[ALICE, BOB]),
-        ..Setup::default()
-    };
-    TestServer::in_front_of(builder.start().await, setup)
-}
-
-fn link_router(wires: &Wires, state: LinkState) {
-    for node in 1..=3 {
-        wires.between(ROUTER, node, state);
-        wires.reset(ROUTER, node);
-    }
-}
-
-/// An unknown action shows whether a key is accepted, and needs no other node.
-async fn authentication_status(server: &TestServer, signer: Signer) -> u16 {
-    let mut client = server.client().await;
-    ask(&mut client, signer, "NoSuchAction", json!({}))
-        .await
-        .status
-}
-
-#[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_started_router_accepts_no_key_that_may_be_suspended_until_its_catalogue_is_confirmed() {
-    const ACCEPTED: u16 = 400;
-    let (wires, catalogue) = (Wires::default(), Arc::default());
-    let mut nodes = Vec::new();
-    for node in 1..=3 {
-        let disk = Arc::new(SimDisk::new(node));
-        nodes.push(NodeBuilder::founder(&wires, node, &disk).start().await);
-    }
-    until("the cluster is ready", || nodes[0].is_ready()).await;
-    create(&nodes[0], BOB, "bob").await;
-
-    // The first start has no catalogue, and the second has one from before the suspension.
-    for confirmed_status in [ACCEPTED, 403] {
-        let router = isolated_router(&wires, &catalogue).await;
-        assert_eq!(authentication_status(&router, ALICE).await, ACCEPTED);
-        assert_eq!(authentication_status(&router, BOB).await, 503);
-        assert_eq!(authentication_status(&router, CAROL).await, 503);
-
-        link_router(&wires, LinkState::Up);
-        until("the router is ready", || router.node.is_ready()).await;
-        assert_eq!(authentication_status(&router, CAROL).await, 403);
-        // Configured keys outlast an outage of the metadata.
-        link_router(&wires, LinkState::Drops);
-        sleep(Duration::from_secs(60)).await;
-        assert_eq!(authentication_status(&router, BOB).await, confirmed_status);
-        router.node.stop().await;
-        set(&nodes[0], BOB, TenantState::Suspended).await;
-    }
 }
 
 /// Another node may have the sealing key, so SDKs have to retry.

@@ -3,6 +3,8 @@
 //! A resource of another account gets the same error whether it is denied or missing. The two links need no credentials:
 //! a token, or the random id of a subscription that is not authenticated, is the proof.
 
+use std::sync::Arc;
+
 use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::arn::{AccountId, Arn};
 use hikyaku_aws::policy::Decision;
@@ -17,7 +19,7 @@ use hikyaku_sns::topic_attributes::ON_FULL_SUBSCRIBER;
 
 use super::call::{Call, Resources};
 use super::errors::unavailable;
-use crate::auth::authorise::{Resource, check_owner_active, evaluate};
+use crate::auth::authorise::{Resource, check_owner_active, decide_from_catalogue, evaluate};
 
 /// Rejects a request that its caller may not make. All but publishes see every earlier change.
 pub(super) async fn authorise(
@@ -31,15 +33,18 @@ pub(super) async fn authorise(
     let resources = match request.target() {
         Target::Topic(arn) => {
             let tenant = TenantId::parse_unreserved(arn.account.as_str()).ok();
-            let topic = match tenant {
-                Some(tenant) if is_publish && tenant == call.tenant.id => call
-                    .delivery
-                    .find_topic(tenant, &arn.name)
-                    .await
-                    .map_err(|_| unavailable())?,
-                _ => tenant.and_then(|it| call.node.catalogue().topic(it, &arn.name)),
+            let stored = || tenant.and_then(|it| call.node.catalogue().topic(it, &arn.name));
+            let allowed = |topic: Option<Arc<QueueRecord>>| {
+                decide(request, call, arn, topic.as_deref()).map(|()| topic)
             };
-            decide(request, call, arn, topic.as_deref())?;
+            let topic = match tenant {
+                _ if !is_publish => allowed(stored())?,
+                Some(tenant) if tenant == call.tenant.id => {
+                    let found = call.delivery.find_topic(tenant, &arn.name).await;
+                    allowed(found.map_err(|_| unavailable())?)?
+                }
+                Some(_) | None => decide_from_catalogue(call.node, || allowed(stored()))?,
+            };
             Resources {
                 topic,
                 subscription: None,

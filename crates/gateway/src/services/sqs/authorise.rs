@@ -15,7 +15,7 @@ use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::queue_url::QueueRef;
 use hikyaku_sqs::request::{Request, Target};
 
-use crate::auth::authorise::{Resource, check_owner_active, evaluate};
+use crate::auth::authorise::{Resource, check_owner_active, decide_from_catalogue, evaluate};
 use crate::services::sqs::call::{Call, GrantedQueue, account_of};
 use crate::services::sqs::errors;
 
@@ -46,7 +46,8 @@ pub(crate) async fn authorise(
         tags: &request.tags(),
     };
     if call.tenant.principal.is_anonymous() {
-        return authorise_unsigned(call, &operation, &request.target()).map(Some);
+        let decide = || authorise_unsigned(call, &operation, &request.target());
+        return decide_from_catalogue(call.node, decide).map(Some);
     }
     match request.target() {
         Target::Queue(queue) => authorise_queue(call, &operation, queue).await,
@@ -120,7 +121,8 @@ async fn authorise_queue(
 ) -> Result<Option<GrantedQueue>, SqsError> {
     match &queue.account {
         Some(account) if *account != call.tenant.account => {
-            authorise_foreign_queue(call, operation, account, &queue.name).map(Some)
+            let decide = || authorise_foreign_queue(call, operation, account, &queue.name);
+            decide_from_catalogue(call.node, decide).map(Some)
         }
         Some(_) | None => authorise_own_queue(call, operation, &queue.name)
             .await

@@ -27,6 +27,12 @@ pub fn tenant(signer: Signer) -> TenantId {
     TenantId::parse(signer.tenant).unwrap()
 }
 
+/// The attributes of a queue or topic whose policy allows everyone this action.
+pub fn open_to_all(action: &str) -> Value {
+    let policy = json!({ "Statement": { "Effect": "Allow", "Principal": "*", "Action": action } });
+    json!({ "Policy": policy.to_string() })
+}
+
 fn result_of(outcome: Outcome) -> Result<Value, Rejection> {
     match outcome {
         Outcome::NoOutput => Ok(Value::Null),

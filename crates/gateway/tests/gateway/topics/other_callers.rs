@@ -3,7 +3,7 @@
 use hikyaku_metadata::{Limit, SetTenantState, TenantState};
 use serde_json::{Value, json};
 
-use super::fixture::{Fixture, tenant};
+use super::fixture::{Fixture, open_to_all, tenant};
 use crate::signers::{ALICE, BOB, ask, keys_of};
 
 /// Subscribes a queue of Alice to a topic of Bob. Returns the links that confirm and end the subscription.
@@ -16,11 +16,6 @@ async fn links(fixture: &Fixture, topic: &str) -> [String; 2] {
         format!("/?Action=ConfirmSubscription&TopicArn={topic}&Token={token}"),
         format!("/?Action=Unsubscribe&SubscriptionArn={subscription}"),
     ]
-}
-
-fn open_to_all(action: &str) -> Value {
-    let policy = json!({ "Statement": { "Effect": "Allow", "Principal": "*", "Action": action } });
-    json!({ "Policy": policy.to_string() })
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

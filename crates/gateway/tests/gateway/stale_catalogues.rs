@@ -1,0 +1,240 @@
+//! Processes whose catalogue is missing, from their last run, or no longer updated.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_cluster::{MemoryCopy, Node};
+use hikyaku_metadata::{FormatLevel, TenantState};
+use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{LinkState, NodeBuilder, Wires};
+use hikyaku_test_support::wait::until;
+use serde_json::json;
+use tokio::time::{sleep, timeout};
+
+use crate::contract::sns::wire;
+use crate::harness::{Setup, TestServer};
+use crate::signers::{
+    ALICE, BOB, Signer, ask, form_request, json_request, keys_of, send, send_signed,
+};
+use crate::tenant_isolation::url_of;
+use crate::tenants::{CAROL, create};
+use crate::topics::fixture::{Fixture, open_to_all, tenant};
+
+const ROUTER: u64 = 9;
+
+/// The name of Bob's queue and topic, which everyone may use.
+const SHARED: &str = "shared";
+
+/// Longer than a confirmation of the catalogue holds.
+const OUTAGE: Duration = Duration::from_secs(16);
+
+/// Three nodes with the tenant Bob.
+struct Cluster {
+    wires: Wires,
+    fixture: Fixture,
+    /// Outlasts the restarts of the router.
+    router_catalogue: Arc<MemoryCopy>,
+    _nodes: Vec<Arc<Node>>,
+}
+
+impl Cluster {
+    async fn start() -> Self {
+        let (wires, mut nodes) = (Wires::default(), Vec::new());
+        for id in 1..=3 {
+            let disk = Arc::new(SimDisk::new(id));
+            nodes.push(NodeBuilder::founder(&wires, id, &disk).start().await);
+        }
+        wait_until_finalized(&nodes).await;
+        create(&nodes[0], BOB, "bob").await;
+        Self {
+            wires,
+            fixture: Fixture(gateway_of(Arc::clone(&nodes[0]))),
+            router_catalogue: Arc::default(),
+            _nodes: nodes,
+        }
+    }
+
+    async fn start_isolated_router(&self) -> TestServer {
+        set_links(&self.wires, ROUTER, LinkState::Drops);
+        let mut builder = NodeBuilder::router(Arc::new(self.wires.used_by(ROUTER)), ROUTER);
+        builder.catalogue = Arc::clone(&self.router_catalogue) as _;
+        gateway_of(builder.start().await)
+    }
+
+    async fn connect(&self, router: &TestServer) {
+        set_links(&self.wires, ROUTER, LinkState::Up);
+        until("the router is ready", || router.node.is_ready()).await;
+    }
+
+    async fn create_shared_resources(&self) {
+        let queue = json!({ "QueueName": SHARED, "Attributes": open_to_all("sqs:*") });
+        self.fixture.operate(BOB, "CreateQueue", queue).await;
+        let topic = json!({ "Name": SHARED, "Attributes": open_to_all("sns:*") });
+        self.fixture.sns(BOB, "CreateTopic", topic).await;
+    }
+}
+
+async fn wait_until_finalized(nodes: &[Arc<Node>]) {
+    for node in nodes {
+        let is_finalized = || node.is_ready() && node.catalogue().formats() == FormatLevel::LATEST;
+        until("the cluster is finalized", is_finalized).await;
+    }
+}
+
+/// A gateway without a sealing key.
+fn gateway_of(node: Arc<Node>) -> TestServer {
+    let setup = Setup {
+        access: keys_of(&[ALICE, BOB]).with_anonymous(),
+        ..Setup::default()
+    };
+    TestServer::in_front_of(node, setup)
+}
+
+/// Sets the links between a process and all other nodes, and closes their connections.
+fn set_links(wires: &Wires, process: u64, state: LinkState) {
+    for other in (1..=3).filter(|other| *other != process) {
+        wires.between(process, other, state);
+        wires.reset(process, other);
+        wires.reset(other, process);
+    }
+}
+
+/// An unknown action shows whether a key is accepted, and needs no other node.
+async fn authentication_status(server: &TestServer, signer: Signer) -> u16 {
+    let mut client = server.client().await;
+    let answer = ask(&mut client, signer, "NoSuchAction", json!({})).await;
+    answer.status
+}
+
+/// The statuses of a send to Bob's queue and a publish to his topic: first by Alice, then unsigned.
+async fn shared_statuses(server: &TestServer) -> [u16; 4] {
+    let message = json!({ "QueueUrl": url_of(BOB, SHARED), "MessageBody": "m" });
+    let topic = format!("arn:aws:sns:us-east-1:{}:{SHARED}", BOB.tenant);
+    let publish = wire::form("Publish", &json!({ "TopicArn": topic, "Message": "m" }));
+    let mut client = server.client().await;
+    let answers = [
+        ask(&mut client, ALICE, "SendMessage", message.clone()).await,
+        send_signed(&mut client, ALICE, "sns", form_request(&publish)).await,
+        send(&mut client, json_request("SendMessage", &message)).await,
+        send(&mut client, form_request(&publish)).await,
+    ];
+    answers.map(|answer| answer.status)
+}
+
+/// An authorised request would get a 503 too, but only after it has waited for its partition.
+async fn assert_shared_unavailable(server: &TestServer) {
+    let statuses = timeout(Duration::from_secs(1), shared_statuses(server)).await;
+    assert_eq!(statuses, Ok([503; 4]));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_started_router_accepts_no_key_that_may_be_suspended_until_its_catalogue_is_confirmed() {
+    const ACCEPTED: u16 = 400;
+    let cluster = Cluster::start().await;
+    // The first start has no catalogue, and the second has one from before the suspension.
+    for (cached_state, confirmed_status) in [(None, ACCEPTED), (Some(TenantState::Active), 403)] {
+        let router = cluster.start_isolated_router().await;
+        let cached = router.node.catalogue().tenant(tenant(BOB));
+        assert_eq!(cached.map(|record| record.state), cached_state);
+        assert_eq!(authentication_status(&router, ALICE).await, ACCEPTED);
+        assert_eq!(authentication_status(&router, BOB).await, 503);
+        assert_eq!(authentication_status(&router, CAROL).await, 503);
+
+        cluster.connect(&router).await;
+        assert_eq!(authentication_status(&router, CAROL).await, 403);
+        // Configured keys outlast an outage of the metadata.
+        set_links(&cluster.wires, ROUTER, LinkState::Drops);
+        sleep(OUTAGE).await;
+        assert_eq!(authentication_status(&router, BOB).await, confirmed_status);
+        router.node.stop().await;
+        cluster.fixture.set_state(BOB, TenantState::Suspended).await;
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_started_router_serves_no_shared_queue_or_topic_until_its_catalogue_is_confirmed() {
+    let cluster = Cluster::start().await;
+    cluster.create_shared_resources().await;
+    // The first start has no catalogue, and the second has one from before the suspension.
+    for (is_cached, confirmed_status) in [(false, 200), (true, 403)] {
+        let router = cluster.start_isolated_router().await;
+        let cached = router.node.catalogue().topic(tenant(BOB), SHARED);
+        assert_eq!(cached.is_some(), is_cached);
+        assert_shared_unavailable(&router).await;
+
+        cluster.connect(&router).await;
+        assert_eq!(shared_statuses(&router).await, [confirmed_status; 4]);
+        router.node.stop().await;
+        cluster.fixture.set_state(BOB, TenantState::Suspended).await;
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_isolated_router_returns_a_retryable_error_for_an_unknown_queue_topic_or_key() {
+    let cluster = Cluster::start().await;
+    let router = cluster.start_isolated_router().await;
+    cluster.connect(&router).await;
+    assert_eq!(shared_statuses(&router).await, [400, 403, 403, 403]);
+    assert_eq!(authentication_status(&router, CAROL).await, 403);
+
+    set_links(&cluster.wires, ROUTER, LinkState::Drops);
+    cluster.create_shared_resources().await;
+    sleep(OUTAGE).await;
+    assert_shared_unavailable(&router).await;
+    assert_eq!(authentication_status(&router, CAROL).await, 503);
+
+    cluster.connect(&router).await;
+    assert_eq!(shared_statuses(&router).await, [200; 4]);
+    assert_eq!(authentication_status(&router, CAROL).await, 403);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_restarted_node_relays_nothing_until_its_catalogue_is_confirmed() {
+    let wires = Wires::default();
+    let volumes = [1, 2, 3].map(|id| (Arc::new(SimDisk::new(id)), Arc::new(MemoryCopy::default())));
+    // The metadata and the only partition have one replica each, on different nodes.
+    let start_node = async |id: u64, is_bootstrap: bool| {
+        let (disk, catalogue) = &volumes[id as usize - 1];
+        let mut builder = NodeBuilder::founder(&wires.used_by(id), id, disk);
+        builder.settings.founds_groups = is_bootstrap;
+        builder.settings.replication = 1;
+        builder.settings.partitions = 1;
+        builder.catalogue = Arc::clone(catalogue) as _;
+        builder.start().await
+    };
+    let mut nodes = Vec::new();
+    for id in 1..=3 {
+        nodes.push(start_node(id, true).await);
+    }
+    wait_until_finalized(&nodes).await;
+    let position = nodes.iter().position(|node| !node.partitions().is_empty());
+    let mut fixture = Fixture(gateway_of(nodes.remove(position.unwrap())));
+    let topic = fixture.topic(ALICE, "t").await;
+    let queue = fixture.queue(ALICE, "q", &topic).await;
+    fixture.subscribe(ALICE, &topic, &queue).await;
+    fixture.0.delivering.clear();
+    fixture.publish(ALICE, &topic, "first").await.unwrap();
+    let id = fixture.0.node.id();
+    fixture.0.node.stop().await;
+    drop(fixture);
+
+    set_links(&wires, id, LinkState::Drops);
+    let fixture = Fixture(gateway_of(start_node(id, false).await));
+    let delivered = || fixture.0.delivery.topic_counts().deliveries.delivered;
+    let (code, _) = fixture
+        .publish(ALICE, &topic, "rejected")
+        .await
+        .unwrap_err();
+    assert_eq!(code, "ServiceUnavailable");
+    sleep(OUTAGE).await;
+    assert_eq!(delivered(), 0);
+    set_links(&wires, id, LinkState::Up);
+    until("the first copy is delivered", || delivered() == 1).await;
+
+    // The delivery itself needs no other node.
+    set_links(&wires, id, LinkState::Drops);
+    sleep(OUTAGE).await;
+    fixture.publish(ALICE, &topic, "second").await.unwrap();
+    until("the second copy is delivered", || delivered() == 2).await;
+    assert_eq!(fixture.drain(ALICE, "q").await, ["first", "second"]);
+}
