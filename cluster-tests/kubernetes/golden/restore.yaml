@@ -18,7 +18,7 @@ apiVersion: batch/v1
 kind: Job
 # Jobs are immutable, so each change needs a new name.
 metadata:
-  name: "queues-restore-96782923"
+  name: "queues-restore-d7799feb"
   namespace: "letters"
   labels:
     app.kubernetes.io/component: restore
