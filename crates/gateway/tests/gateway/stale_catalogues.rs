@@ -221,11 +221,10 @@ async fn a_restarted_node_relays_nothing_until_its_catalogue_is_confirmed() {
     set_links(&wires, id, LinkState::Drops);
     let fixture = Fixture(gateway_of(start_node(id, false).await));
     let delivered = || fixture.0.delivery.topic_counts().deliveries.delivered;
-    let (code, _) = fixture
-        .publish(ALICE, &topic, "rejected")
-        .await
-        .unwrap_err();
-    assert_eq!(code, "ServiceUnavailable");
+    let publish = wire::form("Publish", &json!({ "TopicArn": topic, "Message": "early" }));
+    let mut client = fixture.0.client().await;
+    let early = send_signed(&mut client, ALICE, "sns", form_request(&publish)).await;
+    assert_eq!(early.status, 503);
     sleep(OUTAGE).await;
     assert_eq!(delivered(), 0);
     set_links(&wires, id, LinkState::Up);

@@ -134,6 +134,8 @@ async fn a_replay_from_the_beginning_has_messages_that_a_slow_clock_dated_earlie
 async fn a_beginning_in_the_future_does_not_extend_a_replay() {
     let archive = Archive::start().await;
     PausedClock::set_back(Duration::from_secs(3600));
+    // A leader accepts the jump after ten minutes.
+    sleep(Duration::from_secs(660)).await;
     archive.publish(0..1).await;
     let start = archive.pause().await;
     archive.publish(1..2).await;
