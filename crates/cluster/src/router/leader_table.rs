@@ -146,11 +146,11 @@ impl<H: Clone> GroupRoute<H> {
         let known = self.leader();
         let hosted = self.is_hosted();
         let knows = hosted && known.term == term && known.node.is_some();
-        // A restore from disk images turns terms back, so any leader is better than none. The term of a diverged
-        // replica belongs to another history.
+        // Any leader is better than none: a restore from disk images turns terms back, and a replica that was removed may
+        // keep a term that its group never had. The term of a diverged replica belongs to another history.
         let is_diverged = self.is_diverged.load(Ordering::Relaxed);
         let is_outranked = |known: &Leader| {
-            known.term > term && !is_diverged && (hosted || known.node.is_some_and(|it| it != node))
+            known.term > term && !is_diverged && known.node.is_some_and(|it| hosted || it != node)
         };
         if is_outranked(&known) || knows {
             return;
@@ -248,6 +248,22 @@ mod tests {
         route.announced(8, 1_200, 40_000);
         assert_eq!(route.leader().node, Some(8));
         assert!(route.now_ms().is_some());
+    }
+
+    /// The replica skipped terms at a start, and was replaced before it won an election. It is dropped only after the
+    /// leader has confirmed that.
+    #[tokio::test(crate = "seeded")]
+    async fn the_higher_term_of_a_replica_without_a_leader_hides_none() {
+        let route = route();
+        route.set_replica(Some(()));
+        route.leader.send_replace(Leader {
+            term: 1_297,
+            node: None,
+        });
+        route.announced(8, 5, 40_000);
+        assert_eq!(route.leader().node, Some(8));
+        route.announced(7, 4, 40_000);
+        assert_eq!(route.leader().node, Some(8));
     }
 
     #[tokio::test(crate = "seeded")]
