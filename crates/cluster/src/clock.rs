@@ -37,9 +37,9 @@ use day_offset::{DayOffset, WallClocks};
 /// rates, in microseconds.
 const AHEAD_US: u64 = 5_000;
 
-/// For how long late messages of one leader do not set an estimate back. Those that the network held arrive together,
-/// often just before an election. If they stay late, this machine's clock may be the cause.
-const LATE_BURST: Duration = Duration::from_millis(250);
+/// For how long late messages of one leader do not set an estimate back. A congested link delays them for seconds, often
+/// just before an election. If they stay late, this machine's clock may be the cause.
+const LATE_GRACE: Duration = Duration::from_secs(10);
 
 /// Estimates that differ by less agree: they were heard a little earlier or later. In microseconds.
 const AGREED_US: u64 = 2_000_000;
@@ -369,7 +369,7 @@ impl LogClock {
         if state.heard_term.replace(term) == Some(term) && lag_us > 0 {
             let (since, least_us) = earlier.unwrap_or((now, lag_us));
             lag_us = lag_us.min(least_us);
-            if now < since + LATE_BURST {
+            if now < since + LATE_GRACE {
                 state.late = Some((since, lag_us));
                 return;
             }

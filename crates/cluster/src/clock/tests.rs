@@ -391,9 +391,22 @@ fn late_messages_set_the_estimate_back_only_if_they_stay_late() {
     clock.heard_leader(1, undated(1_100));
     clock.heard_leader(1, undated(1_200));
     assert_eq!(clock.now_ms(), Some(2_500));
-    hands.pass(300);
-    clock.heard_leader(1, undated(1_500));
-    assert_eq!(clock.now_ms(), Some(1_505));
+    hands.pass(10_000);
+    clock.heard_leader(1, undated(11_200));
+    assert_eq!(clock.now_ms(), Some(11_205));
+}
+
+#[test]
+fn a_leader_elected_behind_a_congested_link_loses_no_time() {
+    let (hands, clock) = clock_at(0);
+    clock.heard_leader(1, undated(1_000));
+    // The link carries half of what the leader sends, so the delay grows.
+    for heartbeat in 1..=20 {
+        hands.pass(200);
+        clock.heard_leader(1, undated(1_000 + heartbeat * 100));
+    }
+    clock.lead(0);
+    assert_eq!(clock.now_ms(), Some(5_000));
 }
 
 #[test]
