@@ -64,7 +64,7 @@ pub(crate) fn counters(
     for (name, help, value) in FAMILIES {
         let name = format!("hikyaku_tenant_{name}_total");
         let mut rows: Vec<_> = totals.iter().map(|(id, it)| (*id, value(it))).collect();
-        rows.sort_by_key(|(_, count)| Reverse(*count));
+        rows.sort_by_key(|(tenant, count)| (*tenant == TenantId::NONE, Reverse(*count)));
         let (mut series, mut rest) = (Vec::new(), None);
         for (rank, (tenant, count)) in rows.into_iter().enumerate() {
             if rank < top && tenant != TenantId::NONE {
@@ -93,13 +93,16 @@ mod tests {
             (TenantId::parse(&format!("{id:012}")).unwrap(), totals)
         });
 
-        let page = counters(&totals.into(), 1, "_other");
+        let mut totals = BTreeMap::from(totals);
+        totals.entry(TenantId::NONE).or_default().requests = 100;
+
+        let page = counters(&totals, 1, "_other");
 
         let lines = page.lines();
         let lines = lines.filter(|it| it.starts_with("hikyaku_tenant_requests_total"));
         let expected = [
             "hikyaku_tenant_requests_total{tenant=\"000000000002\"} 30",
-            "hikyaku_tenant_requests_total{tenant=\"_other\"} 12",
+            "hikyaku_tenant_requests_total{tenant=\"_other\"} 112",
         ];
         assert_eq!(lines.collect::<Vec<_>>(), expected);
     }

@@ -24,6 +24,9 @@ pub struct Head {
     pub digest: Option<u64>,
 }
 
+/// Queues by a key, and then by name. A key without queues has no entry.
+type NameIndex<K> = BTreeMap<K, BTreeMap<String, QueueId>>;
+
 /// The records, by what they are looked up by.
 #[derive(Default)]
 pub struct CatalogueState {
@@ -33,13 +36,13 @@ pub struct CatalogueState {
     pub head: Head,
     pub records: Records,
     pub sealer: Option<Arc<HandleSealer>>,
-    pub names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
+    pub names: NameIndex<TenantId>,
     /// Like `names`, for topics and the buffers of HTTP subscriptions.
-    pub hidden_names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
+    pub hidden_names: NameIndex<TenantId>,
     /// Like `names`, for event buses and schedule groups.
-    pub source_names: BTreeMap<TenantId, BTreeMap<String, QueueId>>,
+    pub source_names: NameIndex<TenantId>,
     /// The queues with a redrive policy: by their tenant and the name of their dead-letter queue, and then by their own name.
-    pub dead_letter_sources: BTreeMap<(TenantId, String), BTreeMap<String, QueueId>>,
+    pub dead_letter_sources: NameIndex<(TenantId, String)>,
     pub subscription_topics: BTreeMap<SubscriptionId, QueueId>,
     /// Subscriptions by the tenant that made them.
     pub subscribers: BTreeSet<(TenantId, SubscriptionId)>,
@@ -101,22 +104,14 @@ impl CatalogueState {
     fn index_queue(&mut self, update: &Update<QueueRecord>) {
         let queue = update.key();
         if let Some(before) = self.records.queues.by_key().get(&queue).cloned() {
-            let names = self.names_for(&before);
-            if names.get(&before.name) == Some(&queue) {
-                names.remove(&before.name);
-            }
-            if let Some(target) = dead_letter_target(&before)
-                && let Some(sources) = self.dead_letter_sources.get_mut(&target)
-                && sources.get(&before.name) == Some(&queue)
-            {
-                sources.remove(&before.name);
-                if sources.is_empty() {
-                    self.dead_letter_sources.remove(&target);
-                }
+            remove_name(self.names_for(&before), &before.tenant, &before.name, queue);
+            if let Some(target) = dead_letter_target(&before) {
+                remove_name(&mut self.dead_letter_sources, &target, &before.name, queue);
             }
         }
         if let Update::Put(record) = update {
-            self.names_for(record).insert(record.name.clone(), queue);
+            let names = self.names_for(record).entry(record.tenant).or_default();
+            names.insert(record.name.clone(), queue);
             if let Some(target) = dead_letter_target(record) {
                 let sources = self.dead_letter_sources.entry(target).or_default();
                 sources.insert(record.name.clone(), queue);
@@ -124,13 +119,12 @@ impl CatalogueState {
         }
     }
 
-    fn names_for(&mut self, record: &QueueRecord) -> &mut BTreeMap<String, QueueId> {
-        let names = match record.role() {
+    fn names_for(&mut self, record: &QueueRecord) -> &mut NameIndex<TenantId> {
+        match record.role() {
             QueueRole::Queue => &mut self.names,
             QueueRole::Topic | QueueRole::Buffer => &mut self.hidden_names,
             QueueRole::Bus | QueueRole::ScheduleGroup => &mut self.source_names,
-        };
-        names.entry(record.tenant).or_default()
+        }
     }
 
     /// The owner and the endpoint of a subscription never change.
@@ -191,6 +185,18 @@ pub fn store_update(replace_all: bool, revision: u64, changes: &[RecordChange]) 
         revision,
         puts,
         deletes,
+    }
+}
+
+/// Removes a name, unless another queue has taken it.
+fn remove_name<K: Ord>(index: &mut NameIndex<K>, key: &K, name: &str, queue: QueueId) {
+    if let Some(names) = index.get_mut(key)
+        && names.get(name) == Some(&queue)
+    {
+        names.remove(name);
+        if names.is_empty() {
+            index.remove(key);
+        }
     }
 }
 

@@ -15,12 +15,31 @@ use tokio::time::Instant;
 /// The size of the bucket: a tenant may make this much time's worth of requests at once.
 const BURST: Duration = Duration::from_secs(1);
 
-/// The rates of all tenants. It has at most one entry for each tenant with an access key.
+/// How often the entries of tenants whose buckets are full are removed.
+const EVICTION_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The rates of the tenants that made requests recently.
 pub(crate) struct RequestRates {
     /// `None` without a limit.
     per_second: Option<NonZeroU32>,
+    buckets: Mutex<Buckets>,
+}
+
+#[derive(Default)]
+struct Buckets {
     /// When the requests so far would end at the highest rate.
-    in_time: Mutex<HashMap<TenantId, Instant>>,
+    in_time: HashMap<TenantId, Instant>,
+    next_eviction: Option<Instant>,
+}
+
+impl Buckets {
+    fn of(&mut self, tenant: TenantId, now: Instant) -> &mut Instant {
+        if self.next_eviction.is_none_or(|at| at <= now) {
+            self.next_eviction = Some(now + EVICTION_INTERVAL);
+            self.in_time.retain(|_, in_time| *in_time > now);
+        }
+        self.in_time.entry(tenant).or_insert(now)
+    }
 }
 
 /// A tenant makes more requests than it may.
@@ -34,7 +53,7 @@ impl RequestRates {
     pub(crate) fn new(per_second: Option<NonZeroU32>) -> Self {
         Self {
             per_second,
-            in_time: Mutex::default(),
+            buckets: Mutex::default(),
         }
     }
 
@@ -44,8 +63,8 @@ impl RequestRates {
             return Ok(());
         };
         let spacing = Duration::from_secs(1) / per_second;
-        let mut all = self.in_time.lock().unwrap_or_else(PoisonError::into_inner);
-        let in_time = all.entry(tenant).or_insert(now);
+        let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+        let in_time = buckets.of(tenant, now);
         let next = (*in_time).max(now) + spacing;
         if next > now + BURST {
             return Err(TooManyRequests { per_second });
@@ -57,8 +76,8 @@ impl RequestRates {
     /// Counts an admitted request as so many more, even beyond the burst.
     pub(crate) fn charge(&self, tenant: TenantId, requests: u64, now: Instant) {
         if let Some(per_second) = self.per_second {
-            let mut all = self.in_time.lock().unwrap_or_else(PoisonError::into_inner);
-            let in_time = all.entry(tenant).or_insert(now);
+            let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+            let in_time = buckets.of(tenant, now);
             *in_time = (*in_time).max(now) + Duration::from_secs(requests) / per_second.get();
         }
     }
@@ -95,6 +114,17 @@ mod tests {
         let taken = (0..5_000).filter(|step| request_rates.count(tenant(1), at(*step)).is_ok());
         // Ten seconds, and the second ahead.
         assert!((545..=551).contains(&taken.count()));
+    }
+
+    #[test]
+    fn only_tenants_with_a_full_bucket_are_evicted() {
+        let request_rates = RequestRates::new(NonZeroU32::new(1));
+        let start = Instant::now();
+        request_rates.charge(tenant(1), 1, start);
+        request_rates.charge(tenant(2), 3_600, start);
+        let later = start + super::EVICTION_INTERVAL;
+        assert!(request_rates.count(tenant(2), later).is_err());
+        assert_eq!(request_rates.buckets.lock().unwrap().in_time.len(), 1);
     }
 
     #[test]

@@ -16,6 +16,9 @@ const QUEUE_ROWS_MAX: usize = 200_000;
 /// The most tenants with totals of their own: twice as many as can exist at a time.
 const TOTALS_MAX: usize = 200_000;
 
+/// From this many totals on, those of deleted tenants are merged. Not earlier: the sum of the other tenants then jumps.
+const MERGE_FROM: usize = TOTALS_MAX / 4 * 3;
+
 /// The usage of one billed request.
 #[derive(Clone, Debug)]
 pub struct Charge {
@@ -84,6 +87,20 @@ impl Meter {
         let mut totals = taken.clone();
         add_to_totals(&mut totals, &lock(&self.unreported));
         totals
+    }
+
+    /// Moves the totals of deleted tenants to [`TenantId::NONE`], if new tenants would soon have no room.
+    pub(super) fn merge_deleted(&self, is_deleted: impl Fn(TenantId) -> bool) {
+        let mut taken = lock(&self.taken);
+        if taken.len() < MERGE_FROM {
+            return;
+        }
+        let mut merged = taken.remove(&TenantId::NONE).unwrap_or_default();
+        for (_, totals) in taken.extract_if(.., |tenant, _| is_deleted(*tenant)) {
+            merged.requests += totals.requests;
+            merged.quantities.add(totals.quantities);
+        }
+        taken.insert(TenantId::NONE, merged);
     }
 
     /// Removes and returns what was counted since the last call.
@@ -177,6 +194,27 @@ mod tests {
         let total = meter.totals()[&TenantId::DEFAULT];
 
         assert_eq!((total.requests, total.quantities.bytes_in), (2, 12));
+    }
+
+    #[test]
+    fn deleted_tenants_make_room_for_new_ones() {
+        let tenant = |number| TenantId::from_number(number as u64).unwrap();
+        let is_deleted = |tenant| tenant != TenantId::DEFAULT;
+        let meter = Meter::default();
+        for numbers in [0..2, 2..MERGE_FROM] {
+            meter.merge_deleted(is_deleted);
+            for tenant in numbers.map(tenant) {
+                meter.record(&Charge { tenant, ..send(1) });
+            }
+            meter.take();
+        }
+
+        meter.merge_deleted(is_deleted);
+
+        let totals = meter.totals().into_iter();
+        let requests: Vec<_> = totals.map(|(id, totals)| (id, totals.requests)).collect();
+        let merged = (TenantId::NONE, MERGE_FROM as u64 - 1);
+        assert_eq!(requests, [(TenantId::DEFAULT, 1), merged]);
     }
 
     #[test]

@@ -7,7 +7,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::PartitionHandle;
-use hikyaku_metadata::{Feature, TenantId, TenantRecord};
+use hikyaku_metadata::{Feature, TenantId, TenantRecord, TenantState};
 use hikyaku_queue::PartitionId;
 use hikyaku_tasks::Task;
 use tokio::sync::Mutex;
@@ -125,6 +125,10 @@ impl Reporting {
         let records = &*Arc::clone(&self.records);
         let clock = records.node.clock();
         self.reporter.flush(records, clock.elapsed()).await?;
+        records.meter().merge_deleted(|tenant| {
+            let record = records.node.catalogue().tenant(tenant);
+            record.is_some_and(|record| record.state == TenantState::Deleted)
+        });
         if !is_finalized(records) {
             if self.started.elapsed() > FINALIZATION_WAIT {
                 drop(records.meter().take());

@@ -26,7 +26,7 @@ pub struct TenantLimiter {
 
 #[derive(Default)]
 struct State {
-    /// The active tenants, and those that became idle before their buckets were full again.
+    /// The active tenants, and idle ones until their buckets are full again.
     tenants: BTreeMap<TenantId, Entry>,
     active: BTreeSet<TenantId>,
     /// The tenants to report before the interval ends.
@@ -153,6 +153,11 @@ impl TenantLimiter {
         !self.lock().active.is_empty()
     }
 
+    #[cfg(test)]
+    pub(super) fn tenant_count(&self) -> usize {
+        self.lock().tenants.len()
+    }
+
     /// The early reports and, if the interval has ended, the periodic ones. The lock is released between tenants.
     pub fn take_reports(
         &self,
@@ -162,7 +167,10 @@ impl TenantLimiter {
     ) -> Vec<Report> {
         let early = std::mem::take(&mut self.lock().early);
         let tenants = if is_periodic {
-            self.lock().active.clone()
+            let state = &mut *self.lock();
+            let tenants = &mut state.tenants;
+            tenants.retain(|_, entry| entry.is_active || !entry.deactivate(now));
+            state.active.clone()
         } else {
             early.clone()
         };

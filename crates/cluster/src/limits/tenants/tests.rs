@@ -263,3 +263,15 @@ fn connections_count_across_routers_until_they_close() {
     cluster.run(2, [0.0; 3]);
     assert!(cluster.connect(1) && cluster.connect(1) && !cluster.connect(1));
 }
+
+#[test]
+fn an_idle_tenant_is_evicted_once_its_debt_is_repaid() {
+    let (limiter, start) = (TenantLimiter::default(), Instant::now());
+    let limits = [(Limit::BytesPerSecond, 1_000)].into_iter().collect();
+    let admitted = limiter.admit_request(TENANT, &limits, RequestClass::Send, 100_000, start);
+    assert!(admitted.is_ok());
+    for (seconds, tenant_count) in [(30, 1), (60, 1), (200, 0)] {
+        limiter.take_reports(true, |_| 0, start + Duration::from_secs(seconds));
+        assert_eq!(limiter.tenant_count(), tenant_count, "after {seconds} s");
+    }
+}
