@@ -236,12 +236,19 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        let entries = entries.into_iter().map(codec::entry_to_storage).collect();
+        let entries: Vec<_> = entries.into_iter().map(codec::entry_to_storage).collect();
+        let last = entries.last().map(|entry| entry.id);
         self.log.append(
             entries,
             Box::new(move |result| callback.io_completed(result)),
         );
-        Ok(())
+        // A closed log drops them. Raft applies committed entries before the callback, and would skip those it cannot read.
+        match last.filter(|last| self.log.state().last != Some(*last)) {
+            Some(last) => Err(io::Error::other(format!(
+                "the log rejected the entries up to {last}: it is closed, or one is too large"
+            ))),
+            None => Ok(()),
+        }
     }
 
     async fn truncate_after(&mut self, last_log_id: Option<LogId>) -> Result<(), io::Error> {

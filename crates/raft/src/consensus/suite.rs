@@ -4,11 +4,12 @@ use std::sync::Arc;
 
 use hikyaku_storage::{GroupId, LiveRun, Log, LogConfig, SimDisk, Work};
 use openraft::StorageError;
+use openraft::storage::{IOFlushed, RaftLogStorage};
 use openraft::testing::log::{StoreBuilder, Suite};
 
 use crate::consensus::log_store::LogStore;
 use crate::consensus::state_machine::{AnyMachine, HostedMachine, StateMachine};
-use crate::consensus::types::TypeConfig;
+use crate::consensus::types::{CommittedLeaderId, Entry, LogId, TypeConfig};
 use crate::machine::{Machine, MachineError};
 
 /// Counts the entries it was given.
@@ -40,6 +41,13 @@ impl Machine for Counter {
     }
 }
 
+fn entry(index: u64) -> Entry {
+    Entry {
+        log_id: LogId::new(CommittedLeaderId::new(1), index),
+        payload: openraft::EntryPayload::Blank,
+    }
+}
+
 struct Builder;
 
 impl StoreBuilder<TypeConfig, LogStore, StateMachine, Log> for Builder {
@@ -68,18 +76,20 @@ async fn the_storage_suite_passes() {
     Suite::test_all(Builder).await.expect("every case passes");
 }
 
+#[tokio::test(crate = "seeded")]
+async fn a_closed_log_fails_an_append_at_once() {
+    let (log, mut store, _machine) = Builder.build().await.expect("an empty disk opens");
+    let appended = store.append([entry(0)], IOFlushed::noop()).await;
+    appended.expect("the log is open");
+    log.close().await;
+    assert!(store.append([entry(1)], IOFlushed::noop()).await.is_err());
+}
+
 /// A core that died may leave applies behind; they must not reach the machine that was opened again.
 #[test]
 fn a_superseded_core_cannot_change_the_machine() {
     let hosted = HostedMachine::new(Box::new(Counter::default));
     let before = hosted.reset(None).expect("empty");
-    let entry = |index| crate::consensus::types::Entry {
-        log_id: crate::consensus::types::LogId::new(
-            crate::consensus::types::CommittedLeaderId::new(1),
-            index,
-        ),
-        payload: openraft::EntryPayload::Blank,
-    };
     hosted.apply(before, &entry(0)).expect("in its generation");
     let after = hosted.reset(None).expect("empty");
     assert!(hosted.apply(before, &entry(1)).is_err());
