@@ -6,6 +6,7 @@
 )]
 
 use std::fs;
+use std::path::PathBuf;
 use std::process::{Command, Output};
 
 fn fuzz(arguments: &[&str]) -> Output {
@@ -51,6 +52,22 @@ fn a_run_continues_from_the_saved_corpus() {
     let saved = saved.count();
     assert!(saved > 0);
     assert_eq!(executions("0"), seeds + saved);
+}
+
+/// `regressions` has a directory for each target.
+#[test]
+fn inputs_that_once_failed_pass() {
+    let entries = |directory: PathBuf| {
+        let entries = fs::read_dir(directory).expect("a directory");
+        entries.map(|entry| entry.expect("an entry"))
+    };
+    for target in entries(concat!(env!("CARGO_MANIFEST_DIR"), "/tests/regressions").into()) {
+        let name = target.file_name().display().to_string();
+        for input in entries(target.path()) {
+            let file = input.path().display().to_string();
+            assert!(fuzz(&["--replay", &file, &name]).status.success(), "{file}");
+        }
+    }
 }
 
 #[test]

@@ -268,8 +268,10 @@ impl<'a> Reader<'a> {
         mut item: impl FnMut(&mut Self) -> Result<T, DecodeError>,
     ) -> Result<Vec<T>, DecodeError> {
         let length = self.length(what)?;
-        // The length is untrusted, so longer lists grow as they are read.
-        let mut items = Vec::with_capacity(length.min(BATCH_SIZE_MAX.into()));
+        // The length is untrusted, so the reservation is in proportion to the input, and longer lists grow as they are read.
+        const RESERVED_PER_BYTE: usize = 32;
+        let affordable = self.rest.len() * RESERVED_PER_BYTE / size_of::<T>().max(1);
+        let mut items = Vec::with_capacity(length.min(affordable).min(BATCH_SIZE_MAX.into()));
         for _ in 0..length {
             items.push(item(self)?);
         }
