@@ -147,7 +147,7 @@ struct Place {
     has_skewed_clock: bool,
     /// The disk as it was when `LostWrites` began.
     before_loss: Option<SimDisk>,
-    /// Each end of a process.
+    /// Each end of a process or of a network partition.
     gone: Vec<Mark>,
 }
 
@@ -360,6 +360,12 @@ impl Place {
         let machine = Arc::clone(&self.machines[server]);
         let disk = machine.disk();
         println!("fault {now:?} {server} {change:?}");
+        if let Change::Ends(Fault::Cut | Fault::Hold | Fault::OneWay | Fault::PartialConnectivity) =
+            change
+        {
+            let at_us = now.as_micros() as u64;
+            self.gone.push(Mark::NodeGone { at_us });
+        }
         match change {
             Change::Begins(Fault::PowerCut) => machine.died(CrashKind::PowerCut),
             Change::Begins(Fault::Restart) => {

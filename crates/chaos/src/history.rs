@@ -341,8 +341,8 @@ pub enum Mark {
         /// Microseconds.
         until_us: u64,
     },
-    /// A node went, by itself or not. What it still had to take back it has forgotten: messages that a
-    /// receive was given by a partition after it had its answer.
+    /// A node stopped, or was unreachable until then. Messages that a partition delivered to a receive after its
+    /// response may not have returned uncounted.
     NodeGone {
         /// Microseconds.
         at_us: u64,

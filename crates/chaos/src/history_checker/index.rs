@@ -169,8 +169,8 @@ impl<'h> Index<'h> {
         }
     }
 
-    /// Receives that a partition may have answered too late, and whose node then went before it had the
-    /// messages taken back: each may have taken a number.
+    /// Receives that gave up on a partition, and whose messages a failure of the router or of that partition's leader may
+    /// have kept from returning: each may have taken a number.
     fn add_forgotten_claims(&mut self) {
         let marks = self.history.marks.iter();
         let gone = marks.filter_map(|mark| match mark {
@@ -185,7 +185,7 @@ impl<'h> Index<'h> {
             let Span { invoked, returned } = span(operation);
             let messages = receive.outcome.ok().map_or(0, Vec::len);
             let gave_up = messages > 0 && returned - invoked >= FILLS_US;
-            let claims = returned..=returned + CLAIMS_US;
+            let claims = invoked..=returned + CLAIMS_US;
             if gave_up && gone.iter().any(|at| claims.contains(at)) {
                 let queue = self.queue_of(operation);
                 self.queues[queue].uncertain_receives.push(invoked);

@@ -23,7 +23,7 @@ const OPERATIONS: u32 = 300;
 
 /// Builds a scenario without and with a violation; `wrong` breaks this rule alone.
 #[track_caller]
-fn breaks(rule: Rule, begin: fn() -> Scenario, tell: fn(&mut Scenario, wrong: bool)) {
+fn breaks(rule: Rule, begin: fn() -> Scenario, tell: impl Fn(&mut Scenario, bool)) {
     for noise in [None, Some(1), Some(2)] {
         let told = |wrong: bool| {
             let mut scenario = begin();

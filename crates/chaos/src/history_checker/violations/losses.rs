@@ -175,20 +175,21 @@ fn a_receive_count_does_not_grow() {
     });
 }
 
-/// A partition answered a receive too late, and the node that was to have the message taken back is gone.
+/// A receive gave up on a partition. Its leader failed during the receive, or the router did afterwards.
 #[test]
 fn a_receive_count_misses_a_number() {
-    breaks(Rule::ReceiveCount, Scenario::standard, |s, wrong| {
-        s.send("a");
-        s.send("b");
-        let slow = s.receive(&["b"]);
-        s.stretch(slow, 3_000_000, 3_600_000);
-        if !wrong {
-            s.history.marks.push(Mark::NodeGone { at_us: 5_000_000 });
-        }
-        s.pass(31);
-        s.receive_changed("a", |it| it.receive_count = 2);
-    });
+    for failed_at_us in [3_050_000, 5_000_000] {
+        breaks(Rule::ReceiveCount, Scenario::standard, |s, wrong| {
+            s.send("a");
+            s.send("b");
+            let slow = s.receive(&["b"]);
+            s.stretch(slow, 3_000_000, 3_600_000);
+            let at_us = if wrong { 2_000_000 } else { failed_at_us };
+            s.history.marks.push(Mark::NodeGone { at_us });
+            s.pass(31);
+            s.receive_changed("a", |it| it.receive_count = 2);
+        });
+    }
 }
 
 #[test]
