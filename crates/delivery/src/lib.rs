@@ -70,15 +70,15 @@ pub fn start(delivery: &Arc<Delivery>) -> Vec<Task> {
     tasks
 }
 
-/// The task waits for a confirmed catalogue: that of the last run may lack a suspension, or have a grant that was removed.
+/// The task needs a confirmed catalogue: that of the last run, or of a recovery, may lack a suspension or have a revoked grant.
 fn spawn<F: Future<Output = ()> + Send + 'static>(
     delivery: &Arc<Delivery>,
     name: &'static str,
-    run: impl Fn(Arc<Delivery>) -> F + Copy + Send + 'static,
+    run: impl Fn(Arc<Delivery>) -> F + Copy + Send + Sync + 'static,
 ) -> Task {
     let supervisor = delivery.node.supervisor();
     supervisor.spawn_restarting(name, Arc::clone(delivery), move |delivery| async move {
-        delivery.node.catalogue().wait_until_confirmed().await;
-        run(delivery).await;
+        let task = || run(Arc::clone(&delivery));
+        delivery.node.catalogue().run_while_confirmed(task).await;
     })
 }

@@ -33,6 +33,9 @@ const BEGIN_MS: Range<u64> = 0..12_000;
 const SLEEP_AFTER: Duration = Duration::from_secs(7);
 const SLEEP: Duration = Duration::from_secs(53);
 
+/// How long a target's own subscriptions and rules may take to apply, according to the manual.
+const TARGET_CHANGES_APPLY: Duration = Duration::from_secs(1);
+
 const RECEIVE_PAUSE: Duration = Duration::from_millis(200);
 
 /// What remains of the first cluster.
@@ -71,6 +74,7 @@ async fn run_source(client: Client, mut admin: Admin) -> Source {
     };
     join(scheduled, rules::create(client.clone())).await;
     let (mut inbox, created) = (Inbox::new(&client), client.now());
+    sleep(TARGET_CHANGES_APPLY).await;
     let (repository, is_over) = (Repository::in_memory(), Cell::new(false));
     let seed = admin.rng.random();
     let producers = async {

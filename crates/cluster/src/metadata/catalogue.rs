@@ -40,6 +40,8 @@ pub struct Catalogue {
     lost: Mutex<LostHistory>,
     /// When the copy was last known to be current.
     confirmed_at: watch::Sender<Option<Instant>>,
+    /// When the latest read barrier that has passed began.
+    barrier_began_at: Mutex<Option<Instant>>,
     store: Arc<dyn CatalogueCopy>,
     /// The log index of the metadata up to which the copy is complete.
     synced: watch::Sender<u64>,
@@ -73,6 +75,7 @@ impl Catalogue {
         Self {
             state: RwLock::new(state),
             lost: Mutex::default(),
+            barrier_began_at: Mutex::default(),
             confirmed_at: watch::Sender::default(),
             store,
             updates,
@@ -367,17 +370,45 @@ impl Catalogue {
             .is_some_and(|at| at.elapsed() <= age)
     }
 
+    pub(super) fn note_barrier(&self, began_at: Instant) {
+        let mut latest = self
+            .barrier_began_at
+            .lock()
+            .expect("no panic under this lock");
+        *latest = latest.max(Some(began_at));
+    }
+
+    /// Whether a read barrier has shown that the copy has everything that was committed more than `age` ago.
+    pub fn lags_at_most(&self, age: Duration) -> bool {
+        let began_at = *self
+            .barrier_began_at
+            .lock()
+            .expect("no panic under this lock");
+        began_at.is_some_and(|at| at.elapsed() <= age)
+    }
+
     /// Whether the copy was confirmed since it was loaded, however long ago. Until then it may be empty, or as old as the
     /// last run of its process.
     pub fn is_confirmed(&self) -> bool {
         self.confirmed_at.borrow().is_some()
     }
 
-    /// Waits until the copy [is confirmed](Self::is_confirmed).
-    pub async fn wait_until_confirmed(&self) {
-        let mut confirmed_at = self.confirmed_at.subscribe();
-        let confirmed = confirmed_at.wait_for(Option::is_some).await;
-        confirmed.expect("the catalogue has the sender");
+    /// Runs a task while the copy [is confirmed](Self::is_confirmed). An invalidation cancels it, and the next
+    /// confirmation starts it again.
+    pub async fn run_while_confirmed<F: Future<Output = ()>>(&self, task: impl Fn() -> F) {
+        let becomes = |is_confirmed: bool| async move {
+            let mut confirmed_at = self.confirmed_at.subscribe();
+            let reached = confirmed_at.wait_for(|at| at.is_some() == is_confirmed);
+            drop(reached.await.expect("the catalogue has the sender"));
+        };
+        loop {
+            becomes(true).await;
+            tokio::select! {
+                biased;
+                () = becomes(false) => {}
+                () = task() => return,
+            }
+        }
     }
 
     /// Marks the copy as belonging to a discarded history. Its records stay until a full reload replaces them.

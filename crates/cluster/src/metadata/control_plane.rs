@@ -387,9 +387,12 @@ impl ControlPlane {
 
     /// Returns when this node's copy shows everything that was committed at the time of the call.
     pub async fn barrier(&self) -> Result<(), ControlUnavailable> {
-        let deadline = Instant::now() + self.budget;
+        let began_at = Instant::now();
+        let deadline = began_at + self.budget;
         let index = self.committed_index(deadline).await?;
-        self.wait_synced(index, deadline).await
+        self.wait_synced(index, deadline).await?;
+        self.catalogue.note_barrier(began_at);
+        Ok(())
     }
 
     /// A log index at or above everything that was committed at the time of the call.

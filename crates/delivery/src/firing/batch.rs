@@ -156,15 +156,14 @@ impl<'a> Batch<'a> {
 }
 
 impl Resolver<'_> {
-    /// A target that is missing or denies the tick may have just been created or changed, so only a current catalogue can
-    /// fail a delivery. The error is the reason for a postponement.
+    /// Routes a tick, behind a read barrier if a target may have changed. The error is the reason for a postponement.
     async fn resolve(&mut self, tick: &DueTick<'_>) -> Result<Routed, String> {
         loop {
             let routed = tick
                 .route(&self.routing)
                 .await
                 .map_err(|error| error.to_string())?;
-            match (routed.has_unresolved_target, self.is_current) {
+            match (routed.needs_current_catalogue, self.is_current) {
                 (false, _) | (true, Some(true)) => return Ok(routed),
                 (true, Some(false)) => return Err("the metadata leader is unreachable".to_owned()),
                 (true, None) => {

@@ -2,6 +2,7 @@
 
 use std::borrow::Cow;
 use std::sync::Arc;
+use std::time::Duration;
 
 use crate::EMIT_BYTES_MAX;
 use crate::NoMemory;
@@ -32,6 +33,10 @@ pub(super) const BYTES_PER_TEST: usize = 16;
 
 /// The most copies of an event: a topic with the most subscriptions, and a bus with the most targets.
 const ROUTES_MAX: usize = 16_384;
+
+/// How long a change to the subscriptions or rules of a target may take to apply. The source's partition does not know their
+/// version, so only a read barrier bounds it.
+const TARGET_LAG_MAX: Duration = Duration::from_secs(1);
 
 /// An event whose routes are being resolved.
 pub(super) struct Resolution<'a> {
@@ -143,6 +148,10 @@ impl<'a> Resolution<'a> {
         &mut self,
         delivery: &Delivery<'_>,
     ) -> Result<Option<Fault>, RoutingError> {
+        if delivery.target.kind != TargetKind::Queue {
+            let catalogue = self.routing.node.catalogue();
+            self.routed.needs_current_catalogue |= !catalogue.lags_at_most(TARGET_LAG_MAX);
+        }
         let result = match delivery.target.kind {
             TargetKind::Queue => self.send_to_queue(delivery),
             TargetKind::Topic => Box::pin(self.publish(delivery)).await,
@@ -152,7 +161,7 @@ impl<'a> Resolution<'a> {
             Ok(()) => Ok(None),
             Err(DeliveryError::Event(error)) => Err(error),
             Err(DeliveryError::Target(fault)) => {
-                self.routed.has_unresolved_target = true;
+                self.routed.needs_current_catalogue = true;
                 self.fail(delivery, &fault).map(|()| Some(fault))
             }
         }
@@ -161,7 +170,7 @@ impl<'a> Resolution<'a> {
     /// Counts a failed delivery, and adds its dead letter.
     pub fn fail(&mut self, delivery: &Delivery<'_>, fault: &Fault) -> Result<(), RoutingError> {
         let dead_letter = self.dead_letter_queue(delivery, ROUTED);
-        self.routed.has_unresolved_target |=
+        self.routed.needs_current_catalogue |=
             dead_letter.is_none() && delivery.dead_letter.is_some();
         let mut message = self.message(delivery);
         let mut recipient = Recipient::default();
@@ -228,7 +237,7 @@ impl<'a> Resolution<'a> {
             Ok(bus) => self.forwarded.push(bus),
             // It has no record before its first rule.
             Err(Fault::Missing) if delivery.target.name == DEFAULT_BUS => {
-                self.routed.has_unresolved_target = true
+                self.routed.needs_current_catalogue = true
             }
             Err(fault) => return Err(fault.into()),
         }

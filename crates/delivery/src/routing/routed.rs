@@ -14,8 +14,9 @@ pub struct Routed {
     pub emission: Emission,
     /// One for each of the emission's sizes.
     pub bodies: Vec<Bytes>,
-    /// Whether a target was missing or rejected it. That may be because this node's catalogue is stale.
-    pub has_unresolved_target: bool,
+    /// Whether a stale catalogue may have caused a wrong result: a target was missing or rejected it, or the catalogue may
+    /// lack a target's subscriptions or rules. Unless the caller has passed a read barrier, it must do so and route again.
+    pub needs_current_catalogue: bool,
     /// What resolving it cost, in the units of fair shares.
     pub cost: usize,
     /// For its bodies and routes; to be kept until they are stored.

@@ -51,7 +51,7 @@ impl Resolution<'_> {
         );
         charged.map_err(|NoMemory| RoutingError::NoMemory)?;
         let fan_out = self.fan_out(&plan, &topic_arn, &message).await?;
-        self.routed.has_unresolved_target |= fan_out.has_unresolved_queue;
+        self.routed.needs_current_catalogue |= fan_out.has_unresolved_queue;
         self.routed.emission.matched.push(delivery.id);
         if fan_out
             .subscribers

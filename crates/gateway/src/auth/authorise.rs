@@ -118,6 +118,10 @@ pub(crate) fn check_owner_active<A, G>(
     if record.is_none_or(|tenant| tenant.state == TenantState::Active) {
         return Ok(());
     }
+    // The owner may have been resumed since.
+    if !context.node.knows_access_keys() {
+        return Err(AwsError::service_unavailable());
+    }
     let message = "The account that owns this resource is not active.";
     Err(AwsError::new(CommonCode::AccessDenied, message))
 }

@@ -16,7 +16,7 @@ use crate::harness::{Setup, TestServer};
 use crate::signers::{
     ALICE, BOB, Signer, ask, form_request, json_request, keys_of, send, send_signed,
 };
-use crate::tenant_isolation::url_of;
+use crate::tenant_isolation::{arn_of, url_of};
 use crate::tenants::{CAROL, create};
 use crate::topics::fixture::{Fixture, open_to_all, tenant};
 
@@ -34,7 +34,7 @@ struct Cluster {
     fixture: Fixture,
     /// Outlasts the restarts of the router.
     router_catalogue: Arc<MemoryCopy>,
-    _nodes: Vec<Arc<Node>>,
+    nodes: Vec<Arc<Node>>,
 }
 
 impl Cluster {
@@ -50,7 +50,7 @@ impl Cluster {
             wires,
             fixture: Fixture(gateway_of(Arc::clone(&nodes[0]))),
             router_catalogue: Arc::default(),
-            _nodes: nodes,
+            nodes,
         }
     }
 
@@ -189,6 +189,34 @@ async fn an_isolated_router_returns_a_retryable_error_for_an_unknown_queue_topic
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_isolated_router_returns_a_retryable_error_for_an_owner_that_may_be_resumed() {
+    let cluster = Cluster::start().await;
+    cluster.create_shared_resources().await;
+    cluster.fixture.set_state(BOB, TenantState::Suspended).await;
+    let router = cluster.start_isolated_router().await;
+    cluster.connect(&router).await;
+    assert_eq!(shared_statuses(&router).await, [403; 4]);
+
+    set_links(&cluster.wires, ROUTER, LinkState::Drops);
+    sleep(OUTAGE).await;
+    assert_shared_unavailable(&router).await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_tenant_without_a_record_is_forgotten_with_its_last_queue() {
+    let cluster = Cluster::start().await;
+    let catalogue = cluster.fixture.0.node.catalogue();
+    let is_known = || catalogue.tenant_ids().contains(&tenant(CAROL));
+    let queue = json!({ "QueueName": "only" });
+    cluster.fixture.operate(CAROL, "CreateQueue", queue).await;
+    assert!(is_known());
+
+    let queue = json!({ "QueueUrl": url_of(CAROL, "only") });
+    cluster.fixture.operate(CAROL, "DeleteQueue", queue).await;
+    until("the tenant is forgotten", || !is_known()).await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_restarted_node_relays_nothing_until_its_catalogue_is_confirmed() {
     let wires = Wires::default();
     let volumes = [1, 2, 3].map(|id| (Arc::new(SimDisk::new(id)), Arc::new(MemoryCopy::default())));
@@ -236,4 +264,54 @@ async fn a_restarted_node_relays_nothing_until_its_catalogue_is_confirmed() {
     fixture.publish(ALICE, &topic, "second").await.unwrap();
     until("the second copy is delivered", || delivered() == 2).await;
     assert_eq!(fixture.drain(ALICE, "q").await, ["first", "second"]);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_lagging_router_routes_events_by_subscriptions_and_rules_that_are_over_a_second_old() {
+    let cluster = Cluster::start().await;
+    let (fixture, router) = (
+        &cluster.fixture,
+        Fixture(cluster.start_isolated_router().await),
+    );
+    cluster.connect(&router.0).await;
+    let _relays = Vec::from_iter(cluster.nodes[1..].iter().cloned().map(gateway_of));
+    let add_target = async |bus: &str, arn: &str| {
+        let targets = json!([{ "Id": "t", "Arn": arn }]);
+        let members = json!({ "EventBusName": bus, "Rule": "all", "Targets": targets });
+        fixture.events(BOB, "PutTargets", members).await;
+    };
+    let topic = fixture.topic(BOB, "t").await;
+    let queue = json!({ "QueueName": "q", "Attributes": open_to_all("sqs:*") });
+    fixture.operate(BOB, "CreateQueue", queue).await;
+    for bus in ["to-topic", "to-bus", "next"] {
+        fixture
+            .events(BOB, "CreateEventBus", json!({ "Name": bus }))
+            .await;
+        let pattern = json!({ "source": ["s"] });
+        let rule = json!({ "EventBusName": bus, "Name": "all", "EventPattern": pattern });
+        fixture.events(BOB, "PutRule", rule).await;
+    }
+    add_target("to-topic", &topic).await;
+    let next = format!("arn:aws:events:us-east-1:{}:event-bus/next", BOB.tenant);
+    add_target("to-bus", &next).await;
+
+    for bus in ["to-topic", "to-bus"] {
+        router.0.node.read_barrier().await.unwrap();
+        set_links(&cluster.wires, ROUTER, LinkState::Drops);
+        match bus {
+            "to-topic" => drop(fixture.subscribe(BOB, &topic, &arn_of(BOB, "q")).await),
+            _ => add_target("next", &arn_of(BOB, "q")).await,
+        }
+        sleep(Duration::from_millis(1_001)).await;
+        let revision_of = |fixture: &Fixture| fixture.0.node.catalogue().revision();
+        assert!(revision_of(&router) < revision_of(fixture), "{bus}");
+
+        set_links(&cluster.wires, ROUTER, LinkState::Up);
+        let entry = json!({ "Source": "s", "DetailType": "d", "Detail": {}, "EventBusName": bus });
+        let entries = json!({ "Entries": [entry] });
+        let response = router.events(BOB, "PutEvents", entries).await;
+        assert_eq!(response["FailedEntryCount"], 0, "{response}");
+        sleep(OUTAGE).await;
+        assert_eq!(fixture.drain(BOB, "q").await.len(), 1, "{bus}");
+    }
 }

@@ -1,5 +1,6 @@
 use super::*;
 use crate::metadata::catalogue_store::{MemoryCopy, Pairs};
+use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hikyaku_metadata::NodeRecord;
 use std::io;
@@ -106,4 +107,24 @@ fn it_stays_readable_after_a_panic_during_a_change() {
     });
     assert!(std::panic::catch_unwind(change).is_err());
     assert_eq!(catalogue.highest_queue(), QueueId(0));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_task_runs_only_while_the_copy_is_confirmed() {
+    let catalogue = Catalogue::open(Arc::new(MemoryCopy::default()));
+    let held = Arc::new(());
+    let mut task = std::pin::pin!(catalogue.run_while_confirmed(|| async {
+        let _held = Arc::clone(&held);
+        std::future::pending::<()>().await;
+    }));
+    let mut is_running = || {
+        assert_eq!(task.as_mut().now_or_never(), None);
+        Arc::strong_count(&held) > 1
+    };
+    for _ in 0..2 {
+        assert!(!is_running());
+        catalogue.confirm(Instant::now());
+        assert!(is_running());
+        catalogue.invalidate();
+    }
 }

@@ -1,7 +1,7 @@
 //! `PutEvents`.
 //!
 //! Events are routed by this node's copy of the catalogue. If the partition knows newer rules, or if a bus or a target may
-//! have just been created or allowed, they are routed again behind a barrier. Each entry is stored for all targets or none.
+//! have just been created or changed, they are routed again behind a barrier. Each entry is stored for all targets or none.
 
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -245,7 +245,7 @@ impl<'a> Submission<'a> {
         let routing = Routing::new(call.delivery, bus).in_turn(call.turn);
         let mut routed = routing.event(&self.json, origin).await?;
         call.tally.add_cost(routed.cost);
-        if routed.has_unresolved_target && !is_current {
+        if routed.needs_current_catalogue && !is_current {
             return Ok(None);
         }
         if routed.stored_bytes() > 0 && !std::mem::replace(&mut self.is_paced, true) {
