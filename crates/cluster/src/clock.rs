@@ -37,8 +37,11 @@ use day_offset::{DayOffset, WallClocks};
 /// rates, in microseconds.
 const AHEAD_US: u64 = 5_000;
 
-/// For how long late messages of one leader do not set an estimate back. A congested link delays them for seconds, often
-/// just before an election. If they stay late, this machine's clock may be the cause.
+/// Two clocks drift apart by at most a microsecond in so many.
+const DRIFT_PERIOD_US: u64 = 1_000;
+
+/// For how long late messages of one leader set an estimate back only by that drift. A congested link delays them for seconds,
+/// often just before an election. If they stay late, this machine's clock may be the cause.
 const LATE_GRACE: Duration = Duration::from_secs(10);
 
 /// Estimates that differ by less agree: they were heard a little earlier or later. In microseconds.
@@ -368,13 +371,17 @@ impl LogClock {
         let earlier = state.late.take();
         if state.heard_term.replace(term) == Some(term) && lag_us > 0 {
             let (since, least_us) = earlier.unwrap_or((now, lag_us));
-            lag_us = lag_us.min(least_us);
+            let heard_at = state.known.map_or(now, |known| known.at);
+            let drift_us = micros(now.saturating_sub(heard_at)).div_ceil(DRIFT_PERIOD_US);
+            let unexplained_us = lag_us.min(least_us).saturating_sub(drift_us);
+            lag_us = drift_us;
             if now < since + LATE_GRACE {
-                state.late = Some((since, lag_us));
-                return;
+                state.late = Some((since, unexplained_us));
+            } else {
+                lag_us += unexplained_us;
             }
         }
-        let time_us = heard_us.max(estimate_us - lag_us);
+        let time_us = heard_us.max(estimate_us.saturating_sub(lag_us));
         state.known = Some(Point { time_us, at: now });
     }
 

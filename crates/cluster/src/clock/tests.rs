@@ -390,14 +390,14 @@ fn late_messages_set_the_estimate_back_only_if_they_stay_late() {
     hands.pass(1_500);
     clock.heard_leader(1, undated(1_100));
     clock.heard_leader(1, undated(1_200));
-    assert_eq!(clock.now_ms(), Some(2_500));
+    assert_eq!(clock.now_ms(), Some(2_498));
     hands.pass(10_000);
     clock.heard_leader(1, undated(11_200));
     assert_eq!(clock.now_ms(), Some(11_205));
 }
 
 #[test]
-fn a_leader_elected_behind_a_congested_link_loses_no_time() {
+fn a_leader_elected_behind_a_congested_link_loses_only_the_possible_drift() {
     let (hands, clock) = clock_at(0);
     clock.heard_leader(1, undated(1_000));
     // The link carries half of what the leader sends, so the delay grows.
@@ -406,7 +406,17 @@ fn a_leader_elected_behind_a_congested_link_loses_no_time() {
         clock.heard_leader(1, undated(1_000 + heartbeat * 100));
     }
     clock.lead(0);
-    assert_eq!(clock.now_ms(), Some(5_000));
+    assert_eq!(clock.now_ms(), Some(4_996));
+}
+
+#[test]
+fn a_fast_clock_is_corrected_by_each_message() {
+    let (hands, clock) = clock_at(0);
+    for second in 1..=100 {
+        hands.pass(1_001);
+        clock.heard_leader(1, undated(second * 1_000));
+        assert!(clock.now_ms() <= Some(second * 1_000 + AHEAD_US / 1_000));
+    }
 }
 
 #[test]

@@ -25,8 +25,8 @@ const COST_MAX: usize = 512;
 /// How many ticks are computed for one unit of that.
 const STEPS_PER_COST: usize = 8;
 
-/// How long the other ticks of a batch wait for the metadata leader because one target is missing.
-const BARRIER_LIMIT: Duration = Duration::from_secs(1);
+/// How long a batch waits for a read barrier, which takes several round trips on a slow network.
+const BARRIER_LIMIT: Duration = Duration::from_secs(10);
 
 /// A tick is postponed by its lateness, within these bounds, in ms.
 const POSTPONEMENT_MIN_MS: u64 = 1_000;
@@ -166,6 +166,12 @@ impl Resolver<'_> {
             match (routed.needs_current_catalogue, self.is_current) {
                 (false, _) | (true, Some(true)) => return Ok(routed),
                 (true, Some(false)) => return Err("the metadata leader is unreachable".to_owned()),
+                // A barrier that cannot pass would hold up the other ticks, and other tenants' batches.
+                (true, None)
+                    if !self.node.control().has_leader() || !self.node.knows_access_keys() =>
+                {
+                    self.is_current = Some(false);
+                }
                 (true, None) => {
                     let barrier = timeout(BARRIER_LIMIT, self.node.read_barrier()).await;
                     self.is_current = Some(matches!(barrier, Ok(Ok(_))));

@@ -98,6 +98,7 @@ impl Routing<'_> {
         match routed.await {
             Err(error @ (RoutingError::TooLarge | RoutingError::TooExpensive)) => {
                 let mut resolution = Resolution::new(*self, origin);
+                resolution.routed.needs_current_catalogue = true;
                 resolution.routed.emission.matched.push(rule.record.id);
                 for target in &rule.targets {
                     resolution.fail(

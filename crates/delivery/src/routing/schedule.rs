@@ -88,12 +88,10 @@ impl Routing<'_> {
             .await
         {
             Err(error @ (RoutingError::TooLarge | RoutingError::TooExpensive)) => {
-                self.route_all(
-                    &deliveries,
-                    tick_ms,
-                    Some(Fault::Rejected(error.to_string())),
-                )
-                .await
+                let fault = Some(Fault::Rejected(error.to_string()));
+                let mut routed = self.route_all(&deliveries, tick_ms, fault).await?;
+                routed.needs_current_catalogue = true;
+                Ok(routed)
             }
             result => result,
         }

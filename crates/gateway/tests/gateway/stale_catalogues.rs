@@ -42,7 +42,8 @@ impl Cluster {
         let (wires, mut nodes) = (Wires::default(), Vec::new());
         for id in 1..=3 {
             let disk = Arc::new(SimDisk::new(id));
-            nodes.push(NodeBuilder::founder(&wires, id, &disk).start().await);
+            let builder = NodeBuilder::founder(&wires.used_by(id), id, &disk);
+            nodes.push(builder.start().await);
         }
         wait_until_finalized(&nodes).await;
         create(&nodes[0], BOB, "bob").await;
@@ -314,4 +315,36 @@ async fn a_lagging_router_routes_events_by_subscriptions_and_rules_that_are_over
         sleep(OUTAGE).await;
         assert_eq!(fixture.drain(BOB, "q").await.len(), 1, "{bus}");
     }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_tick_reaches_a_topic_although_a_read_barrier_takes_seconds() {
+    let cluster = Cluster::start().await;
+    let fixture = &cluster.fixture;
+    let others = Vec::from_iter(cluster.nodes[1..].iter().cloned().map(gateway_of));
+    let topic = fixture.topic(BOB, "t").await;
+    let queue = fixture.queue(BOB, "q", &topic).await;
+    fixture.subscribe(BOB, &topic, &queue).await;
+    let rule = json!({ "Name": "r", "ScheduleExpression": "rate(1 minute)" });
+    fixture.events(BOB, "PutRule", rule).await;
+    let targets = json!({ "Rule": "r", "Targets": [{ "Id": "t", "Arn": topic }] });
+    fixture.events(BOB, "PutTargets", targets).await;
+    for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+        let slow = LinkState::Slow(Duration::from_millis(400));
+        cluster.wires.between(one, other, slow);
+    }
+    let delivered = || -> u64 {
+        let servers = others.iter().chain([&fixture.0]);
+        let counts = servers.map(|server| server.delivery.topic_counts());
+        counts.map(|counts| counts.deliveries.delivered).sum()
+    };
+
+    sleep(OUTAGE).await;
+    for node in &cluster.nodes {
+        let barrier = timeout(Duration::from_secs(1), node.read_barrier()).await;
+        assert!(barrier.is_err(), "the links are too fast");
+    }
+    let before = delivered();
+    sleep(Duration::from_secs(120)).await;
+    assert!(delivered() > before);
 }

@@ -108,7 +108,8 @@ async fn put(
                 let receivers = receivers(&routed);
                 command.push((submission, allowances, receivers), routed);
             }
-            Ok(None) => {}
+            // The later ones wait too, so that a FIFO queue gets them in order.
+            Ok(None) => break,
             Err(rejection) => submission.outcome = Some(Err(rejection)),
         }
     }
