@@ -38,7 +38,11 @@ pub const CHECKPOINTS: Target = Target {
         states.iter().map(Metadata::encode).collect()
     },
     words: &["orders", "orders.fifo"],
-    memory: MEMORY,
+    // The first release could store 65,536 partitions in a few bytes, and the judge holds two copies of their replicas.
+    memory: Bound {
+        fixed: MEMORY.fixed + (65_536 << 10),
+        ..MEMORY
+    },
     judge: || {
         Box::new(|input| match Metadata::decode(input) {
             Ok(mut metadata) => {
