@@ -272,10 +272,15 @@ impl Machine {
     /// Finalizes when it is time, if the cluster started at an older format level; never ends.
     async fn finalize(&self, node: &Node) {
         let site = &self.site;
-        while let Some(at) = site.finalize_at.filter(|_| site.finalized.get().is_none()) {
+        while site.finalized.get().is_none() {
             tokio::time::sleep(LOOK).await;
+            let is_due = match site.finalize_at {
+                Some(at) => turmoil::sim_elapsed() >= Some(at),
+                // A new cluster stops there if a node that joined later leads before all members have responded.
+                None => node.catalogue().formats() == FormatLevel::LAST_AUTOMATIC,
+            };
             // Every node tries until one succeeds, which needs a response from every member.
-            if turmoil::sim_elapsed() >= Some(at)
+            if is_due
                 && let Ok(finalization) = node.finalize(false).await
                 && finalization.level == FormatLevel::LATEST
             {
