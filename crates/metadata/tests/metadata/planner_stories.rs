@@ -92,6 +92,25 @@ fn a_drained_node_is_empty_and_stays() {
     assert!(spread(&world.load()) <= 1, "{:?}", world.load());
 }
 
+/// A decommission is accepted while groups lack a replica, as they do during a repair.
+#[test]
+fn a_leaving_node_keeps_its_replicas_while_groups_have_too_few() {
+    let mut world = three();
+    world.set_replication(2);
+    world.settle();
+    world.set_state(1, NodeState::Decommissioned);
+    let held = world.cluster.metadata.replicas_on(1);
+    world.set_replication(3);
+    world.settle();
+    assert!(held > 0);
+    assert_eq!(world.cluster.metadata.replicas_on(1), held);
+
+    world.join(4, "");
+    world.settle();
+    assert!(world.has_everywhere(3));
+    assert_eq!(world.cluster.metadata.replicas_on(1), 0);
+}
+
 #[test]
 fn a_single_node_grows_to_three() {
     let mut world = founded(&[(1, "")]);

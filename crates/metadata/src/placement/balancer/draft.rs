@@ -158,7 +158,9 @@ impl<'a> Draft<'a> {
                 self.plan_move(group, None, Some((replica, node)));
             }
         } else if let Some((_, target)) = self.target(group, Some(node)) {
-            self.plan_move(group, Some(target), Some((replica, node)));
+            // Otherwise a group of two would lose its quorum permanently with the new replica's disk.
+            let is_needed = replicas.members.len() < self.wished() && self.is_alive(node);
+            self.plan_move(group, Some(target), (!is_needed).then_some((replica, node)));
         }
     }
 

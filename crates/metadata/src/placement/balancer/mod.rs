@@ -9,7 +9,8 @@
 //! or is to lose its replicas, or the remaining voters would be no majority. For the other groups,
 //! in this order and within [`PlacementLimits`]:
 //!
-//! 1. Replicas on draining and decommissioning nodes move to other nodes.
+//! 1. Replicas on draining and decommissioning nodes move to other nodes. A group with too few replicas
+//!    gets the missing ones first, unless the leaving node is silent.
 //! 2. So do the replicas of a node that has been silent for long, for one such node at a time. If
 //!    there is no node for them they stay, because the silent node may come back. A node whose
 //!    volume is lost cannot come back: another node, which joined later, has its address. Its
