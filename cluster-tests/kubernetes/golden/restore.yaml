@@ -18,7 +18,7 @@ apiVersion: batch/v1
 kind: Job
 # Jobs are immutable, so each change needs a new name.
 metadata:
-  name: "queues-restore-d7799feb"
+  name: "queues-restore-83145a78"
   namespace: "letters"
   labels:
     app.kubernetes.io/component: restore
