@@ -105,8 +105,10 @@ fn judge_space(directory: &Directory, peers: &Peers, own: DiskSpace, before: usi
 fn ask_for_leadership(directory: &Directory) {
     for core in directory.all() {
         let raft = core.raft();
-        let follows = raft.server_metrics().borrow_watched().state == ServerState::Follower;
-        if follows && core.participation.campaigns() {
+        let state = raft.server_metrics().borrow_watched().state;
+        // A candidate's election may have failed, and its timer starts no other.
+        let may_lead = matches!(state, ServerState::Follower | ServerState::Candidate);
+        if may_lead && core.participation.campaigns() {
             let before_voting = true;
             drop(raft.trigger().elect(before_voting).now_or_never());
         }

@@ -308,6 +308,15 @@ async fn a_node_whose_clock_is_far_off_does_not_campaign() {
 /// Only the node whose clock is far off has all entries.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_with_a_wrong_clock_is_better_than_none() {
+    elect_the_wrong_clock(false).await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_node_with_a_wrong_clock_campaigns_again_after_a_failed_transfer() {
+    elect_the_wrong_clock(true).await;
+}
+
+async fn elect_the_wrong_clock(is_candidate: bool) {
     let setup = Setup::default();
     let mut members = setup.found(&disks()).await;
     members[2].wall.0.store(6_000, Ordering::Relaxed);
@@ -321,6 +330,14 @@ async fn a_leader_with_a_wrong_clock_is_better_than_none() {
     }
     setup.set_links(1, LinkState::Drops);
     add(&members[1].groups[0], 5).await.expect("two agree");
+    if is_candidate {
+        let term = || members[2].groups[0].leadership().term;
+        let before = term();
+        setup.wires.one_way(3, 2, LinkState::Drops);
+        let transfer = members[1].groups[0].transfer_leader(3).await;
+        transfer.expect("asked");
+        until("node 3 is a candidate", || term() > before).await;
+    }
     setup.wires.unplug(2);
     members.remove(1).node.stop().await;
     setup.wires.between(1, 3, LinkState::Up);
