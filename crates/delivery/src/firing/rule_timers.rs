@@ -21,9 +21,12 @@ use tokio::time::{sleep, timeout};
 /// The shortest time between two rounds, each of which visits every bus.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most buses in progress, and how long one may delay the next round.
+/// The most buses in progress.
 const BUSES_AT_ONCE: usize = 32;
-const BUS_LIMIT: Duration = Duration::from_secs(3);
+
+/// How long one bus may delay the next round. That doubles after each round with a timeout, since a slow network or disk needs more.
+const BUS_LIMIT_MIN: Duration = Duration::from_secs(3);
+const BUS_LIMIT_MAX: Duration = Duration::from_secs(48);
 
 /// Reconciles the buses that this node leads after each election and each change of the catalogue.
 pub(crate) async fn maintain(delivery: Arc<Delivery>) {
@@ -31,6 +34,7 @@ pub(crate) async fn maintain(delivery: Arc<Delivery>) {
     let mut synced = delivery.node.catalogue().watch_synced();
     // The Raft term and the descriptor version at which each bus was reconciled.
     let mut reconciled = BTreeMap::<QueueId, (u64, u64)>::new();
+    let mut bus_limit = BUS_LIMIT_MIN;
     loop {
         synced.borrow_and_update();
         let before = std::mem::take(&mut reconciled);
@@ -41,9 +45,8 @@ pub(crate) async fn maintain(delivery: Arc<Delivery>) {
                 reconciled.insert(id, state);
             } else {
                 pending.push(async move {
-                    Box::pin(reconcile(delivery, &bus))
-                        .await
-                        .then_some((id, state))
+                    let outcome = timeout(bus_limit, Box::pin(reconcile(delivery, &bus))).await;
+                    outcome.map(|success| success.map(|()| (id, state)))
                 });
             }
         }
@@ -51,8 +54,14 @@ pub(crate) async fn maintain(delivery: Arc<Delivery>) {
             .buffer_unordered(BUSES_AT_ONCE)
             .collect()
             .await;
-        let is_complete = outcomes.iter().all(Option::is_some);
-        reconciled.extend(outcomes.into_iter().flatten());
+        bus_limit = match outcomes.iter().any(Result::is_err) {
+            true => (bus_limit * 2).min(BUS_LIMIT_MAX),
+            false => BUS_LIMIT_MIN,
+        };
+        let is_complete = outcomes
+            .iter()
+            .all(|outcome| matches!(outcome, Ok(Some(_))));
+        reconciled.extend(outcomes.into_iter().flatten().flatten());
         sleep(ROUND_INTERVAL).await;
         if is_complete {
             tokio::select! {
@@ -63,11 +72,6 @@ pub(crate) async fn maintain(delivery: Arc<Delivery>) {
             }
         }
     }
-}
-
-/// Brings the timers of a bus in line with its current rules. Returns whether that succeeded.
-pub(super) async fn reconcile(delivery: &Delivery, bus: &QueueRecord) -> bool {
-    timeout(BUS_LIMIT, update_timers(delivery, bus)).await == Ok(Some(()))
 }
 
 /// The schedule of a rule that needs a timer.
@@ -126,7 +130,8 @@ fn uses_timers(delivery: &Delivery, bus: &QueueRecord) -> bool {
         || rules.is_some_and(|(_, rules)| rules.iter().any(|rule| active_schedule(rule).is_some()))
 }
 
-async fn update_timers(delivery: &Delivery, bus: &QueueRecord) -> Option<()> {
+/// Brings the timers of a bus in line with its current rules; `None` if that failed.
+pub(super) async fn reconcile(delivery: &Delivery, bus: &QueueRecord) -> Option<()> {
     let timers = delivery.rule_timers(bus).await.ok()?;
     delivery.node.read_barrier().await.ok()?;
     let (bus, rules) = delivery
