@@ -110,7 +110,7 @@ impl Authenticator {
         };
         let node = records.node();
         // A stale catalogue may still have a deleted token, or lack a new one.
-        if !node.knows_access_keys() {
+        if !node.has_recent_catalogue() {
             return Err(AuthenticationError::Unverifiable);
         }
         let record = named_token::name_in(secret).and_then(|name| node.catalogue().token(name));

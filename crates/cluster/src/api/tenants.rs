@@ -14,8 +14,9 @@ use crate::metadata::control_plane::ControlUnavailable;
 use crate::node::Node;
 
 impl Node {
-    /// Whether this node's access keys are recent enough to be accepted.
-    pub fn knows_access_keys(&self) -> bool {
+    /// Whether the catalogue is recent enough to accept an access key, and to address a copy to the queue that has a name.
+    /// Otherwise the key may have been revoked, or the queue deleted and created again.
+    pub fn has_recent_catalogue(&self) -> bool {
         let heard = self.control().heard();
         heard.is_some_and(|age| age <= TRUSTED_FOR)
             && self.catalogue().is_confirmed_within(TRUSTED_FOR)

@@ -10,7 +10,7 @@ use tokio::time::Instant;
 /// With more counts, about half are evicted: those that increased longest ago, such as those of deleted tenants.
 const COUNTS_MAX: usize = 100_000;
 
-/// Rejections since the start, with at most one entry per tenant and limit.
+/// Counts of rejections, with at most one entry per tenant and limit.
 #[derive(Default)]
 pub struct LimitRejections(Mutex<BTreeMap<(TenantId, Limit), (u64, Instant)>>);
 

@@ -68,10 +68,10 @@ async fn a_router_that_cannot_decode_a_record_stops_trusting_its_keys() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
     let router = router_over(Arc::new(Garbling(wires.clone())), MESSAGE_BYTES).await;
-    assert!(router.knows_access_keys());
+    assert!(router.has_recent_catalogue());
     let garbled = queue(&nodes[0], GARBLED, false).await;
     sleep(Duration::from_secs(16)).await;
-    assert!(!router.knows_access_keys() && !router.is_ready());
+    assert!(!router.has_recent_catalogue() && !router.is_ready());
     let status = nodes[0].cluster_status().await.expect("known");
     let conditions: Vec<_> = status
         .conditions
@@ -85,7 +85,7 @@ async fn a_router_that_cannot_decode_a_record_stops_trusting_its_keys() {
         .await
         .expect("deleted");
     sleep(Duration::from_secs(5)).await;
-    assert!(router.knows_access_keys() && router.is_ready());
+    assert!(router.has_recent_catalogue() && router.is_ready());
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

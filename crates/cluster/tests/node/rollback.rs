@@ -183,7 +183,8 @@ async fn delete_key(node: &Node, key: &str) {
 
 fn accepts(node: &Node, key: &str) -> bool {
     let owner = node.catalogue().owner_of_key(key);
-    node.knows_access_keys() && owner.is_some_and(|it| it.keys[key].state == AccessKeyState::Active)
+    node.has_recent_catalogue()
+        && owner.is_some_and(|it| it.keys[key].state == AccessKeyState::Active)
 }
 
 fn reported(rollback: &Rollback, name: &str) -> Option<&'static str> {

@@ -168,7 +168,7 @@ impl Resolver<'_> {
                 (true, Some(false)) => return Err("the metadata leader is unreachable".to_owned()),
                 // A barrier that cannot pass would hold up the other ticks, and other tenants' batches.
                 (true, None)
-                    if !self.node.control().has_leader() || !self.node.knows_access_keys() =>
+                    if !self.node.control().has_leader() || !self.node.has_recent_catalogue() =>
                 {
                     self.is_current = Some(false);
                 }

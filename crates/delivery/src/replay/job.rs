@@ -110,6 +110,9 @@ impl ReplayJob {
             }
             return Some(Step::Stalled(None));
         }
+        if !node.has_recent_catalogue() {
+            return held("the metadata leader is unreachable");
+        }
         if parties.has_suspended(node) {
             return held("a tenant of the replay is suspended");
         }

@@ -15,7 +15,7 @@ pub struct Routed {
     /// One for each of the emission's sizes.
     pub bodies: Vec<Bytes>,
     /// Whether a stale catalogue may have caused a wrong result: a target was missing or rejected it, or the catalogue may
-    /// lack a target's subscriptions or rules. Unless the caller has passed a read barrier, it must do so and route again.
+    /// lack a change of a target. Unless the caller has passed a read barrier, it must do so and route again.
     pub needs_current_catalogue: bool,
     /// What resolving it cost, in the units of fair shares.
     pub cost: usize,

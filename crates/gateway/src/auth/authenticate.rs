@@ -284,7 +284,7 @@ impl Keys {
                 && let (Some(token), Some(sealing)) = (claim.session_token(), &self.sealing) =>
             {
                 let node = node
-                    .filter(|node| node.knows_access_keys())
+                    .filter(|node| node.has_recent_catalogue())
                     .ok_or(KeyError::Unknown)?;
                 let now_s = self.clock.wall_ms() / 1000;
                 self.sessions.holder(id, token, sealing, node, now_s)
@@ -296,7 +296,7 @@ impl Keys {
     /// Finds an access key in this node's copy of the metadata.
     fn metadata_holder(&self, id: &str, node: Option<&Node>) -> Result<KeyHolder, KeyError> {
         let node = node
-            .filter(|node| node.knows_access_keys())
+            .filter(|node| node.has_recent_catalogue())
             .ok_or(KeyError::Unknown)?;
         let owner = node.catalogue().owner_of_key(id);
         let Some(sealing) = &self.sealing else {

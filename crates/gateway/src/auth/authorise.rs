@@ -99,7 +99,7 @@ pub(crate) fn decide_from_catalogue<T, E: From<AwsError>>(
     if !node.catalogue().is_confirmed() {
         return Err(unavailable());
     }
-    decide().map_err(|rejection| match node.knows_access_keys() {
+    decide().map_err(|rejection| match node.has_recent_catalogue() {
         true => rejection,
         false => unavailable(),
     })
@@ -119,7 +119,7 @@ pub(crate) fn check_owner_active<A, G>(
         return Ok(());
     }
     // The owner may have been resumed since.
-    if !context.node.knows_access_keys() {
+    if !context.node.has_recent_catalogue() {
         return Err(AwsError::service_unavailable());
     }
     let message = "The account that owns this resource is not active.";

@@ -99,7 +99,7 @@ impl Pipeline<'_> {
             && self
                 .gateway
                 .node()
-                .is_none_or(|node| node.catalogue().has_issuers() || !node.knows_access_keys())
+                .is_none_or(|node| node.catalogue().has_issuers() || !node.has_recent_catalogue())
     }
 
     /// A form cannot name a second action, so this decides without parsing it.

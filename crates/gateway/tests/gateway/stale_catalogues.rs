@@ -217,27 +217,50 @@ async fn a_tenant_without_a_record_is_forgotten_with_its_last_queue() {
     until("the tenant is forgotten", || !is_known()).await;
 }
 
-#[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_restarted_node_relays_nothing_until_its_catalogue_is_confirmed() {
-    let wires = Wires::default();
-    let volumes = [1, 2, 3].map(|id| (Arc::new(SimDisk::new(id)), Arc::new(MemoryCopy::default())));
-    // The metadata and the only partition have one replica each, on different nodes.
-    let start_node = async |id: u64, is_bootstrap: bool| {
-        let (disk, catalogue) = &volumes[id as usize - 1];
-        let mut builder = NodeBuilder::founder(&wires.used_by(id), id, disk);
+/// Three nodes. The metadata and the only partition have one replica each, on different nodes.
+struct SplitCluster {
+    wires: Wires,
+    volumes: [(Arc<SimDisk>, Arc<MemoryCopy>); 3],
+    other_nodes: Vec<Arc<Node>>,
+}
+
+impl SplitCluster {
+    /// Also returns the gateway of the node with the partition.
+    async fn start() -> (Self, Fixture) {
+        let mut cluster = Self {
+            wires: Wires::default(),
+            volumes: [1, 2, 3].map(|id| (Arc::new(SimDisk::new(id)), Arc::default())),
+            other_nodes: Vec::new(),
+        };
+        for id in 1..=3 {
+            let node = cluster.start_node(id, true).await;
+            cluster.other_nodes.push(node);
+        }
+        let nodes = &mut cluster.other_nodes;
+        wait_until_finalized(nodes).await;
+        let position = nodes.iter().position(|node| !node.partitions().is_empty());
+        let fixture = Fixture(gateway_of(nodes.remove(position.unwrap())));
+        (cluster, fixture)
+    }
+
+    async fn start_node(&self, id: u64, is_bootstrap: bool) -> Arc<Node> {
+        let (disk, catalogue) = &self.volumes[id as usize - 1];
+        let mut builder = NodeBuilder::founder(&self.wires.used_by(id), id, disk);
         builder.settings.founds_groups = is_bootstrap;
         builder.settings.replication = 1;
         builder.settings.partitions = 1;
         builder.catalogue = Arc::clone(catalogue) as _;
         builder.start().await
-    };
-    let mut nodes = Vec::new();
-    for id in 1..=3 {
-        nodes.push(start_node(id, true).await);
     }
-    wait_until_finalized(&nodes).await;
-    let position = nodes.iter().position(|node| !node.partitions().is_empty());
-    let mut fixture = Fixture(gateway_of(nodes.remove(position.unwrap())));
+}
+
+fn delivered_by(fixture: &Fixture) -> u64 {
+    fixture.0.delivery.topic_counts().deliveries.delivered
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_restarted_node_relays_nothing_until_its_catalogue_is_confirmed() {
+    let (cluster, mut fixture) = SplitCluster::start().await;
     let topic = fixture.topic(ALICE, "t").await;
     let queue = fixture.queue(ALICE, "q", &topic).await;
     fixture.subscribe(ALICE, &topic, &queue).await;
@@ -247,24 +270,103 @@ async fn a_restarted_node_relays_nothing_until_its_catalogue_is_confirmed() {
     fixture.0.node.stop().await;
     drop(fixture);
 
-    set_links(&wires, id, LinkState::Drops);
-    let fixture = Fixture(gateway_of(start_node(id, false).await));
-    let delivered = || fixture.0.delivery.topic_counts().deliveries.delivered;
+    set_links(&cluster.wires, id, LinkState::Drops);
+    let fixture = Fixture(gateway_of(cluster.start_node(id, false).await));
+    let delivered = || delivered_by(&fixture);
     let publish = wire::form("Publish", &json!({ "TopicArn": topic, "Message": "early" }));
     let mut client = fixture.0.client().await;
     let early = send_signed(&mut client, ALICE, "sns", form_request(&publish)).await;
     assert_eq!(early.status, 503);
     sleep(OUTAGE).await;
     assert_eq!(delivered(), 0);
-    set_links(&wires, id, LinkState::Up);
+    set_links(&cluster.wires, id, LinkState::Up);
     until("the first copy is delivered", || delivered() == 1).await;
 
     // The delivery itself needs no other node.
-    set_links(&wires, id, LinkState::Drops);
-    sleep(OUTAGE).await;
+    set_links(&cluster.wires, id, LinkState::Drops);
     fixture.publish(ALICE, &topic, "second").await.unwrap();
     until("the second copy is delivered", || delivered() == 2).await;
     assert_eq!(fixture.drain(ALICE, "q").await, ["first", "second"]);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn ticks_and_replays_wait_while_their_targets_may_have_been_recreated() {
+    let (cluster, fixture) = SplitCluster::start().await;
+    for (name, mut attributes) in [("ticks", open_to_all("sqs:*")), ("jobs", json!({}))] {
+        attributes["Hikyaku.HistorySeconds"] = json!("3600");
+        let queue = json!({ "QueueName": name, "Attributes": attributes });
+        fixture.operate(ALICE, "CreateQueue", queue).await;
+    }
+    let rule = json!({ "Name": "r", "ScheduleExpression": "rate(1 minute)" });
+    fixture.events(ALICE, "PutRule", rule).await;
+    let targets = json!({ "Rule": "r", "Targets": [{ "Id": "t", "Arn": arn_of(ALICE, "ticks") }] });
+    fixture.events(ALICE, "PutTargets", targets).await;
+    for _ in 0..60 {
+        let message = json!({ "QueueUrl": "jobs", "MessageBody": "m" });
+        fixture.operate(ALICE, "SendMessage", message).await;
+    }
+    let replay = json!({ "QueueUrl": "jobs", "Rate": 1 });
+    fixture.operate(ALICE, "StartReplay", replay).await;
+    let has_fired = || fixture.0.delivery.tick_statistics().fired > 0;
+    until("the first tick fires", has_fired).await;
+
+    let id = fixture.0.node.id();
+    set_links(&cluster.wires, id, LinkState::Drops);
+    sleep(OUTAGE).await;
+    for queue in ["ticks", "jobs"] {
+        fixture.drain(ALICE, queue).await;
+    }
+    let arrived = async || {
+        sleep(Duration::from_secs(120)).await;
+        let queues = [
+            fixture.drain(ALICE, "ticks").await,
+            fixture.drain(ALICE, "jobs").await,
+        ];
+        queues.map(|bodies| !bodies.is_empty())
+    };
+    assert_eq!(arrived().await, [false; 2]);
+    set_links(&cluster.wires, id, LinkState::Up);
+    assert_eq!(arrived().await, [true; 2]);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_router_that_missed_the_recreation_of_a_queue_routes_to_the_new_one() {
+    let cluster = Cluster::start().await;
+    let fixture = &cluster.fixture;
+    let router = Fixture(cluster.start_isolated_router().await);
+    let _relays = Vec::from_iter(cluster.nodes[1..].iter().cloned().map(gateway_of));
+    let queue = json!({ "QueueName": "q", "Attributes": open_to_all("sqs:*") });
+    fixture.operate(BOB, "CreateQueue", queue.clone()).await;
+    let topic = fixture.topic(BOB, "t").await;
+    fixture.subscribe(BOB, &topic, &arn_of(BOB, "q")).await;
+    let rule = json!({ "Name": "all", "EventPattern": { "source": ["s"] } });
+    fixture.events(BOB, "PutRule", rule).await;
+    let targets = json!({ "Rule": "all", "Targets": [{ "Id": "t", "Arn": arn_of(BOB, "q") }] });
+    fixture.events(BOB, "PutTargets", targets).await;
+
+    let mut copies = Vec::new();
+    for is_publish in [true, false] {
+        cluster.connect(&router.0).await;
+        router.0.node.read_barrier().await.unwrap();
+        set_links(&cluster.wires, ROUTER, LinkState::Drops);
+        let deleted = json!({ "QueueUrl": "q" });
+        fixture.operate(BOB, "DeleteQueue", deleted).await;
+        sleep(Duration::from_secs(61)).await;
+        fixture.operate(BOB, "CreateQueue", queue.clone()).await;
+
+        set_links(&cluster.wires, ROUTER, LinkState::Up);
+        if is_publish {
+            router.publish(BOB, &topic, "m").await.unwrap();
+        } else {
+            let entries =
+                json!({ "Entries": [{ "Source": "s", "DetailType": "d", "Detail": {} }] });
+            let response = router.events(BOB, "PutEvents", entries).await;
+            assert_eq!(response["FailedEntryCount"], 0, "{response}");
+        }
+        sleep(OUTAGE).await;
+        copies.push(fixture.drain(BOB, "q").await.len());
+    }
+    assert_eq!(copies, [1, 1]);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -330,7 +432,7 @@ async fn a_tick_reaches_a_topic_although_a_read_barrier_takes_seconds() {
     let targets = json!({ "Rule": "r", "Targets": [{ "Id": "t", "Arn": topic }] });
     fixture.events(BOB, "PutTargets", targets).await;
     for (one, other) in [(1, 2), (1, 3), (2, 3)] {
-        let slow = LinkState::Slow(Duration::from_millis(400));
+        let slow = LinkState::Slow(Duration::from_millis(600));
         cluster.wires.between(one, other, slow);
     }
     let delivered = || -> u64 {

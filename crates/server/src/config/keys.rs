@@ -53,7 +53,7 @@ keys! {
     cluster.cooldown_ms =>
         "Time before a deleted queue's name can be reused, and minimum time between purges of a queue, in ms. Applies \
          to the whole cluster; the last node to start sets it. If empty, the cluster keeps its current value, \
-         initially 60000";
+         initially 60000. Below 15000, a lagging node can send the copies of a publish to the deleted queue, where they are lost";
     cluster.peer_listen =>
         "Listen address of the peer port, ADDRESS:PORT. Required on storage nodes of a multi-node cluster";
     cluster.advertise =>

@@ -158,7 +158,8 @@ impl TenantLimiter {
         self.lock().tenants.len()
     }
 
-    /// The early reports and, if the interval has ended, the periodic ones. The lock is released between tenants.
+    /// The early reports and, if the interval has ended, the periodic ones. The lock is held once to evict idle tenants, and
+    /// then released between reports.
     pub fn take_reports(
         &self,
         is_periodic: bool,

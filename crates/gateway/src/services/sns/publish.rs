@@ -1,7 +1,7 @@
 //! `Publish` and `PublishBatch`.
 //!
-//! Messages are matched against this node's copy of the catalogue. If the partition knows newer subscriptions, or if a
-//! delivery would fail for a reason that may have just been removed, they are matched again behind a barrier.
+//! Messages are matched against this node's copy of the catalogue. If that is not recent, if the partition knows newer
+//! subscriptions, or if a delivery would fail for a reason that may have just been removed, they are matched behind a barrier.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -148,6 +148,8 @@ async fn publish_to(
     for is_current in [false, true] {
         if is_current {
             call.refresh().await?;
+        } else if !call.node.has_recent_catalogue() {
+            continue;
         }
         let plan = plan(call).await?;
         let mut memory = BodyCharge::default();

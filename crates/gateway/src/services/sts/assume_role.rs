@@ -31,7 +31,7 @@ pub(super) async fn run(call: &Call<'_>, request: &Exchange<'_>) -> Result<Vec<u
         let message = "This server cannot issue sessions, because it has no sealing key.";
         AwsError::new(CommonCode::ServiceUnavailable, message)
     })?;
-    if !call.node.knows_access_keys() {
+    if !call.node.has_recent_catalogue() {
         return Err(AwsError::service_unavailable().into());
     }
     let tenant =
