@@ -140,6 +140,8 @@ const CASES: &[Case] = cases! {
         encryption::a_node_is_down_during_the_bootstrap;
     "long::scenario_a_log_that_is_corrupted_during_the_bootstrap_is_rebuilt" =>
         bootstrap::a_log_is_corrupted;
+    "long::scenario_a_new_cluster_that_stopped_at_level_4_is_finalized" =>
+        bootstrap::a_node_returns_late;
     "scenario_a_backup_finds_every_partition_through_a_router_without_a_catalogue" =>
         empty_catalogue::a_backup_reads_through_a_new_router;
     "long::scenario_a_restarted_node_serves_with_round_trips_of_over_a_second" =>

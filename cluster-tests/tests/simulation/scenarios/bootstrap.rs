@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use hikyaku_metadata::FormatLevel;
 use rand::RngExt;
 
 use super::driver::{Driver, EVENTUALLY};
@@ -9,10 +10,8 @@ use crate::bit_rot::newest_segment;
 use crate::runner::Outcome;
 use crate::site::Topology;
 
-/// A node loses power as soon as its replicas are open, and returns with a corrupted log. The other two have to rebuild it.
-pub fn a_log_is_corrupted(seed: u64) -> Outcome {
-    let mut cluster = Driver::before_bootstrap(seed, Topology::THREE_REPLICAS);
-    let victim = cluster.rng.random_range(1..=3);
+/// Cuts the power of a node as soon as its replicas are open.
+fn kill_once_open(cluster: &mut Driver, victim: u64) {
     for _ in 0..EVENTUALLY.as_millis() {
         if cluster.machine(victim).node().is_some() {
             break;
@@ -20,6 +19,13 @@ pub fn a_log_is_corrupted(seed: u64) -> Outcome {
         cluster.run_for(Duration::from_millis(1));
     }
     cluster.kill(victim);
+}
+
+/// A node loses power as soon as its replicas are open, and returns with a corrupted log. The other two have to rebuild it.
+pub fn a_log_is_corrupted(seed: u64) -> Outcome {
+    let mut cluster = Driver::before_bootstrap(seed, Topology::THREE_REPLICAS);
+    let victim = cluster.rng.random_range(1..=3);
+    kill_once_open(&mut cluster, victim);
     let disk = cluster.machine(victim).disk();
     let membership = disk.content("cluster").expect("the node is a member");
     let membership = String::from_utf8_lossy(&membership);
@@ -30,6 +36,25 @@ pub fn a_log_is_corrupted(seed: u64) -> Outcome {
     let files = cluster.machine(victim).disk().files();
     let is_quarantined = files.iter().any(|path| path.starts_with("log.damaged"));
     assert!(is_quarantined, "{files:?}");
+    cluster.begin_load();
+    cluster.finish()
+}
+
+/// A founder returns when the cluster no longer counts as new, so only the operator can raise the format level.
+pub fn a_node_returns_late(seed: u64) -> Outcome {
+    let mut cluster = Driver::before_bootstrap(seed, Topology::THREE_REPLICAS);
+    kill_once_open(&mut cluster, 3);
+    cluster.run_for(Duration::from_secs(90));
+    cluster.start(3);
+    cluster.wait("the operator's finalization", EVENTUALLY, |cluster| {
+        let finalized = cluster.site.finalized.get();
+        finalized.map(drop).ok_or("not finalized".to_owned())
+    });
+    let level = cluster.call(1, async |node, _| {
+        node.read_barrier().await.ok()?;
+        Some(node.catalogue().formats())
+    });
+    assert_eq!(level, FormatLevel::LATEST);
     cluster.begin_load();
     cluster.finish()
 }

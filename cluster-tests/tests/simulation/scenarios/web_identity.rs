@@ -269,7 +269,7 @@ fn operate(cluster: &mut Driver, through: u64, operation: &'static str, input: V
 fn await_catalogues(cluster: &mut Driver) {
     for number in cluster.running() {
         cluster.call(number, async |node, _| {
-            while !node.knows_access_keys() {
+            while !node.has_recent_catalogue() {
                 sleep(PAUSE).await;
             }
             Some(())
