@@ -18,7 +18,7 @@ apiVersion: batch/v1
 kind: Job
 # Jobs are immutable, so each change needs a new name.
 metadata:
-  name: "queues-restore-83145a78"
+  name: "queues-restore-7c435a50"
   namespace: "letters"
   labels:
     app.kubernetes.io/component: restore
