@@ -26,7 +26,8 @@ pub fn problems(survey: &wire::Survey) -> Vec<String> {
         problems.extend(members.clone().filter_map(|node| silence(survey, node)));
     }
     problems.extend(causes(survey).map(|it| conditions::describe(survey, it)));
-    problems.extend(members.filter_map(fullness));
+    problems.extend(members.clone().filter_map(fullness));
+    problems.extend(members.filter_map(|node| blocked_departure(survey, node)));
     for node in &survey.nodes {
         let behind = node.lags.iter().filter(|it| !is_lost(it.partition));
         problems.extend(behind.map(|lag| lags(node, lag)));
@@ -177,6 +178,19 @@ fn fullness(node: &wire::Node) -> Option<String> {
     ))
 }
 
+/// A drain or decommission that was accepted while groups lacked replicas, or before the replication factor was raised.
+fn blocked_departure(survey: &wire::Survey, node: &wire::Node) -> Option<String> {
+    let (others, replication) = (wanted_replicas(survey), survey.replication as usize);
+    let is_waiting = node.answers && node.replicas > 0 && !keeps_replicas(node);
+    (is_waiting && others < replication).then(|| {
+        let id = names::id(node.node);
+        format!(
+            "node {id} cannot move its replicas away, since the other nodes can hold only {others} of {replication}: add a node, \
+             lower the replication factor, or run `hikyaku node uncordon {id}`"
+        )
+    })
+}
+
 fn lags(node: &wire::Node, lag: &wire::Lag) -> String {
     let (id, entries) = (names::id(node.node), lag.entries);
     let group = names::group_of(lag.partition);
@@ -262,6 +276,19 @@ mod tests {
         alone.nodes.truncate(1);
         alone.groups = vec![group(0, &[1])];
         assert_eq!(problems(&alone), Vec::<String>::new());
+    }
+
+    #[test]
+    fn a_leaving_node_is_a_problem_while_too_few_others_can_take_its_replicas() {
+        for state in [NodeState::Draining, NodeState::Decommissioning] {
+            let mut survey = healthy();
+            survey.nodes[2].set_state(state);
+            let found = problems(&survey).concat();
+            assert!(found.contains("can hold only 2 of 3"), "{found}");
+
+            survey.nodes.push(node(4, NodeState::Active));
+            assert_eq!(problems(&survey), Vec::<String>::new());
+        }
     }
 
     #[test]
