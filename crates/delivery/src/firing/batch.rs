@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use super::tick::{DueTick, TickError};
 use crate::Delivery;
 use crate::costs::BYTES_PER_COPY;
-use crate::routing::{Routed, Routing};
+use crate::routing::{Routed, Routing, RoutingError};
 
 /// How many ticks are resolved before other tasks get the thread.
 const TICKS_PER_YIELD: usize = 16;
@@ -53,6 +53,8 @@ pub(super) enum Stall {
     RuleChanged,
     #[error("the partition's leader is waiting for a recent change")]
     Outdated,
+    #[error("the metadata leader is unreachable")]
+    Metadata,
     #[error(transparent)]
     Call(#[from] CallError),
 }
@@ -89,10 +91,12 @@ impl<'a> Batch<'a> {
                         skipped = fires.skipped;
                         batch.cost += fires.steps() / STEPS_PER_COST;
                     }
-                    resolver
-                        .resolve(&tick)
-                        .await
-                        .map(|routed| (routed, tick.then))
+                    match resolver.resolve(&tick).await {
+                        Ok(Some(routed)) => Ok((routed, tick.then)),
+                        // A postponement would outlast the outage.
+                        Ok(None) => return batch.unless_empty(Stall::Metadata),
+                        Err(error) => Err(error.to_string()),
+                    }
                 }
                 Err(TickError::RuleChanged) => return batch.unless_empty(Stall::RuleChanged),
                 Err(TickError::Unreadable) => Err("its definition cannot be read".to_owned()),
@@ -156,17 +160,14 @@ impl<'a> Batch<'a> {
 }
 
 impl Resolver<'_> {
-    /// Routes a tick, behind a read barrier if a target may have changed. The error is the reason for a postponement.
-    async fn resolve(&mut self, tick: &DueTick<'_>) -> Result<Routed, String> {
+    /// Routes a tick, behind a read barrier if a target may have changed; `None` if that barrier does not pass.
+    async fn resolve(&mut self, tick: &DueTick<'_>) -> Result<Option<Routed>, RoutingError> {
         loop {
-            let routed = tick
-                .route(&self.routing)
-                .await
-                .map_err(|error| error.to_string())?;
+            let routed = tick.route(&self.routing).await?;
             match (routed.needs_current_catalogue, self.is_current) {
-                (false, _) | (true, Some(true)) => return Ok(routed),
-                (true, Some(false)) => return Err("the metadata leader is unreachable".to_owned()),
-                // A barrier that cannot pass would hold up the other ticks, and other tenants' batches.
+                (false, _) | (true, Some(true)) => return Ok(Some(routed)),
+                (true, Some(false)) => return Ok(None),
+                // A barrier that cannot pass would hold a slot that other tenants' batches need.
                 (true, None)
                     if !self.node.control().has_leader() || !self.node.has_recent_catalogue() =>
                 {

@@ -82,7 +82,10 @@ impl<'a> Resolution<'a> {
             routing,
             origin,
             now_ms: routing.node.clock().wall_ms(),
-            routed: Routed::default(),
+            routed: Routed {
+                needs_current_catalogue: !routing.node.has_recent_catalogue(),
+                ..Routed::default()
+            },
             bodies: Bodies::default(),
             forwarded: Vec::new(),
             overflow: Overflow::default(),
@@ -148,12 +151,10 @@ impl<'a> Resolution<'a> {
         &mut self,
         delivery: &Delivery<'_>,
     ) -> Result<Option<Fault>, RoutingError> {
-        let node = self.routing.node;
-        let is_recent = match delivery.target.kind {
-            TargetKind::Queue => node.has_recent_catalogue(),
-            TargetKind::Topic | TargetKind::Bus => node.catalogue().lags_at_most(TARGET_LAG_MAX),
-        };
-        self.routed.needs_current_catalogue |= !is_recent;
+        if delivery.target.kind != TargetKind::Queue {
+            let catalogue = self.routing.node.catalogue();
+            self.routed.needs_current_catalogue |= !catalogue.lags_at_most(TARGET_LAG_MAX);
+        }
         let result = match delivery.target.kind {
             TargetKind::Queue => self.send_to_queue(delivery),
             TargetKind::Topic => Box::pin(self.publish(delivery)).await,

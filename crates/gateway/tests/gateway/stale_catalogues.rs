@@ -316,17 +316,17 @@ async fn ticks_and_replays_wait_while_their_targets_may_have_been_recreated() {
     for queue in ["ticks", "jobs"] {
         fixture.drain(ALICE, queue).await;
     }
-    let arrived = async || {
-        sleep(Duration::from_secs(120)).await;
+    let arrived_within = async |seconds| {
+        sleep(Duration::from_secs(seconds)).await;
         let queues = [
             fixture.drain(ALICE, "ticks").await,
             fixture.drain(ALICE, "jobs").await,
         ];
         queues.map(|bodies| !bodies.is_empty())
     };
-    assert_eq!(arrived().await, [false; 2]);
+    assert_eq!(arrived_within(150).await, [false; 2]);
     set_links(&cluster.wires, id, LinkState::Up);
-    assert_eq!(arrived().await, [true; 2]);
+    assert_eq!(arrived_within(10).await, [true; 2]);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -341,11 +341,18 @@ async fn a_router_that_missed_the_recreation_of_a_queue_routes_to_the_new_one() 
     fixture.subscribe(BOB, &topic, &arn_of(BOB, "q")).await;
     let rule = json!({ "Name": "all", "EventPattern": { "source": ["s"] } });
     fixture.events(BOB, "PutRule", rule).await;
-    let targets = json!({ "Rule": "all", "Targets": [{ "Id": "t", "Arn": arn_of(BOB, "q") }] });
+    // An object as the value fails the transformer, and makes a dead letter.
+    let target = json!({
+        "Id": "t",
+        "Arn": arn_of(BOB, "q"),
+        "DeadLetterConfig": { "Arn": arn_of(BOB, "q") },
+        "InputTransformer": { "InputPathsMap": { "v": "$.detail.v" }, "InputTemplate": r#"{"v":"<v>"}"# },
+    });
+    let targets = json!({ "Rule": "all", "Targets": [target] });
     fixture.events(BOB, "PutTargets", targets).await;
 
     let mut copies = Vec::new();
-    for is_publish in [true, false] {
+    for event_value in [None, Some(json!(1)), Some(json!({ "a": "b" }))] {
         cluster.connect(&router.0).await;
         router.0.node.read_barrier().await.unwrap();
         set_links(&cluster.wires, ROUTER, LinkState::Drops);
@@ -355,18 +362,18 @@ async fn a_router_that_missed_the_recreation_of_a_queue_routes_to_the_new_one() 
         fixture.operate(BOB, "CreateQueue", queue.clone()).await;
 
         set_links(&cluster.wires, ROUTER, LinkState::Up);
-        if is_publish {
-            router.publish(BOB, &topic, "m").await.unwrap();
-        } else {
-            let entries =
-                json!({ "Entries": [{ "Source": "s", "DetailType": "d", "Detail": {} }] });
+        if let Some(value) = event_value {
+            let entry = json!({ "Source": "s", "DetailType": "d", "Detail": { "v": value } });
+            let entries = json!({ "Entries": [entry] });
             let response = router.events(BOB, "PutEvents", entries).await;
             assert_eq!(response["FailedEntryCount"], 0, "{response}");
+        } else {
+            router.publish(BOB, &topic, "m").await.unwrap();
         }
         sleep(OUTAGE).await;
         copies.push(fixture.drain(BOB, "q").await.len());
     }
-    assert_eq!(copies, [1, 1]);
+    assert_eq!(copies, [1, 1, 1]);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
