@@ -377,6 +377,59 @@ async fn a_router_that_missed_the_recreation_of_a_queue_routes_to_the_new_one() 
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_replay_is_followed_by_a_publish_that_was_matched_before_its_subscription() {
+    const MESSAGES: usize = 10;
+    let cluster = Cluster::start().await;
+    let fixture = &cluster.fixture;
+    let router = Fixture(cluster.start_isolated_router().await);
+    let _relays = Vec::from_iter(cluster.nodes[1..].iter().cloned().map(gateway_of));
+    let attributes = json!({
+        "FifoTopic": "true",
+        "ContentBasedDeduplication": "true",
+        "ArchivePolicy": r#"{"MessageRetentionPeriod":"1"}"#,
+    });
+    let topic = json!({ "Name": "t.fifo", "Attributes": attributes });
+    let topic = fixture.sns(BOB, "CreateTopic", topic).await["TopicArn"].take();
+    let queues = Vec::from_iter((0..10).map(|number| format!("q{number}.fifo")));
+    for name in &queues {
+        let mut attributes = open_to_all("sqs:*");
+        attributes["FifoQueue"] = json!("true");
+        let queue = json!({ "QueueName": name, "Attributes": attributes });
+        fixture.operate(BOB, "CreateQueue", queue).await;
+    }
+    cluster.connect(&router.0).await;
+    for node in 1..=3 {
+        let slow = LinkState::Slow(Duration::from_millis(200));
+        cluster.wires.between(ROUTER, node, slow);
+    }
+
+    let publish = async {
+        for number in 0..MESSAGES {
+            let message = json!({ "TopicArn": topic, "Message": number, "MessageGroupId": "g" });
+            router.sns(BOB, "Publish", message).await;
+        }
+    };
+    let subscribe = async {
+        let policy = json!({ "PointType": "Timestamp", "StartingPoint": "2000-01-01T00:00:00Z" });
+        for name in &queues {
+            let subscription = json!({
+                "TopicArn": topic,
+                "Protocol": "sqs",
+                "Endpoint": arn_of(BOB, name),
+                "Attributes": { "ReplayPolicy": policy.to_string() },
+            });
+            fixture.sns(BOB, "Subscribe", subscription).await;
+            sleep(Duration::from_millis(700)).await;
+        }
+    };
+    tokio::join!(publish, subscribe);
+    sleep(OUTAGE).await;
+    for name in &queues {
+        assert_eq!(fixture.drain(BOB, name).await.len(), MESSAGES, "{name}");
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_lagging_router_routes_events_by_subscriptions_and_rules_that_are_over_a_second_old() {
     let cluster = Cluster::start().await;
     let (fixture, router) = (
