@@ -4,10 +4,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hikyaku_raft::{Group, Machine};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout_at};
 
 use crate::metadata::cluster_view::ClusterView;
-use crate::state_machines::METADATA_GROUP;
+use crate::state_machines::{METADATA_GROUP, group_with_number};
 
 impl ClusterView {
     /// The node that leads the group with this number.
@@ -29,12 +29,32 @@ impl ClusterView {
         let absent = || "this node has no replica of the group".to_owned();
         let deadline = Instant::now() + budget;
         if group == METADATA_GROUP {
-            let group = self.control.route().replica().ok_or_else(absent)?;
-            return set_voters(&group, voters, deadline).await;
+            let replica = self.control.route().replica().ok_or_else(absent)?;
+            return self.set_voters(&replica, group, voters, deadline).await;
         }
         let route = self.router.routes().iter().find(|it| it.group() == group);
         let handle = route.and_then(|route| route.replica()).ok_or_else(absent)?;
-        set_voters(handle.group(), voters, deadline).await
+        self.set_voters(handle.group(), group, voters, deadline)
+            .await
+    }
+
+    /// A request can come from a former metadata leader, or be overtaken. It would then undo a step that the metadata has
+    /// recorded, such as the removal of a replica. So the current metadata has to confirm each step.
+    async fn set_voters<M: Machine>(
+        &self,
+        replica: &Group<M>,
+        group: u64,
+        voters: BTreeMap<u64, u64>,
+        deadline: Instant,
+    ) -> Result<(), String> {
+        let is_wanted = || async {
+            let barrier = timeout_at(deadline, self.control.barrier()).await;
+            let replicas = self.catalogue.replicas(group_with_number(group));
+            barrier == Ok(Ok(()))
+                && replicas.is_some_and(|replicas| replicas.next_voters() == voters)
+        };
+        let set = replica.set_voters_while(voters.clone(), deadline, is_wanted);
+        set.await.map_err(|error| error.to_string())
     }
 
     /// Asks a group that is led here to transfer leadership to a node. Returns whether it was asked.
@@ -51,15 +71,6 @@ impl ClusterView {
             None => false,
         }
     }
-}
-
-async fn set_voters<M: Machine>(
-    group: &Group<M>,
-    voters: BTreeMap<u64, u64>,
-    deadline: Instant,
-) -> Result<(), String> {
-    let set = group.set_voters(voters, deadline).await;
-    set.map_err(|error| error.to_string())
 }
 
 async fn transfer<M: Machine>(group: &Group<M>, node: u64) -> bool {

@@ -12,8 +12,7 @@ use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::{
     AbandonMove, Command, FormatLevel, GroupKey, Metadata, NodeState, Observed, PlacementLimits,
-    ReplicaId, ReplicaPromoted, ReplicaRemoved, Replicas, Role, SetNodeState, StartMove, Step,
-    plan,
+    ReplicaId, ReplicaPromoted, ReplicaRemoved, Replicas, SetNodeState, StartMove, Step, plan,
 };
 use hikyaku_proto::node as wire;
 use hikyaku_raft::until_tick;
@@ -208,16 +207,7 @@ impl ReplicaBalancer {
     async fn advance_move(&self, group: GroupKey, replicas: Replicas) -> GroupKey {
         let version = replicas.version;
         let joining = replicas.joining();
-        let set = match joining {
-            Some(_) => {
-                let votes = |role| !matches!(role, Role::Abandoned | Role::Damaged);
-                self.set_voters(group, &replicas, votes).await
-            }
-            None => {
-                self.set_voters(group, &replicas, |role| role == Role::Voter)
-                    .await
-            }
-        };
+        let set = self.set_voters(group, replicas.next_voters()).await;
         let leaving = replicas.leaving().or(replicas.abandoned());
         let gone = leaving.or(replicas.damaged());
         match (set, joining, gone) {
@@ -242,16 +232,8 @@ impl ReplicaBalancer {
         group
     }
 
-    /// Gives a group the voters that have these roles. `false` when that is not possible now.
-    async fn set_voters(
-        &self,
-        group: GroupKey,
-        replicas: &Replicas,
-        votes: impl Fn(Role) -> bool,
-    ) -> bool {
-        let members = replicas.members.iter();
-        let voters = members.filter(|(_, member)| votes(member.role));
-        let voters: BTreeMap<u64, u64> = voters.map(|(id, member)| (id.0, member.node)).collect();
+    /// Gives a group these voters. `false` when that is not possible now.
+    async fn set_voters(&self, group: GroupKey, voters: BTreeMap<u64, u64>) -> bool {
         let number = group_number(group);
         let Some(leader) = self.view.leader_of(number) else {
             return false;

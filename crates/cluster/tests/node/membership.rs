@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use hikyaku_cluster::Node;
 use hikyaku_metadata::{Command, GroupKey, JoinNodeError, NodeState, Reply, Role, SetNodeState};
+use hikyaku_proto::node as wire;
 use hikyaku_queue::PartitionId;
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{NodeBuilder, Wires, address};
@@ -126,6 +127,43 @@ async fn three_nodes_become_five_and_three_again_and_nothing_is_lost() {
     let back = join(&wires, 5, &more[1]).await;
     let refused = tokio::time::timeout(TIME_LIMIT, back.refused()).await;
     assert_eq!(refused, Ok(JoinNodeError::Decommissioned(5)));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_late_request_of_a_finished_move_does_not_add_the_removed_replica_again() {
+    let wires = Wires::default();
+    let mut nodes = cluster(&wires, &disks()).await;
+    nodes.push(join(&wires, 4, &Arc::new(SimDisk::new(4))).await);
+    wait_until_spread(&nodes[0], 4).await;
+    let catalogue = nodes[0].catalogue();
+    let group = catalogue.replicas_on(1).into_keys().next_back().unwrap();
+    let GroupKey::Partition(partition) = group else {
+        panic!("node 1 has no partition");
+    };
+    let mut requested = catalogue.replicas(group).unwrap().next_voters();
+    set_state(&nodes[0], 1, NodeState::Draining).await;
+    wait_until_on(&nodes[0], [2, 3, 4]).await;
+    let voters = catalogue.replicas(group).unwrap().next_voters();
+    requested.extend(voters.clone());
+
+    let placed = requested.into_iter();
+    let request = wire::SetVotersRequest {
+        group: u64::from(partition.0) + 1,
+        voters: placed
+            .map(|(replica, node)| wire::Placed { replica, node })
+            .collect(),
+        budget_ms: 5_000,
+    };
+    for node in &nodes[1..] {
+        let set = nodes[0]
+            .peers()
+            .set_voters(node.id(), request.clone(), TIME_LIMIT);
+        assert!(!set.await.unwrap().done);
+        let replica = node.router().partition(partition).unwrap();
+        let members = replica.group().members();
+        assert!(members.voters.keys().eq(voters.keys()), "{members:?}");
+        assert!(members.learners.is_empty(), "{members:?}");
+    }
 }
 
 /// The nodes that left never answer again, and there are more of them in the end than nodes that stay.

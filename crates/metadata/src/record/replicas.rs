@@ -154,6 +154,17 @@ impl Replicas {
         members.filter(|it| matches!(it.role, Role::Voter | Role::Leaving | Role::Damaged))
     }
 
+    /// The voters that the group is to have after the next step of its move: the node of each replica id.
+    pub fn next_voters(&self) -> BTreeMap<u64, u64> {
+        let is_adding = self.joining().is_some();
+        let voters = self.members.iter().filter(|(_, member)| match member.role {
+            Role::Voter | Role::Joining => true,
+            Role::Leaving => is_adding,
+            Role::Abandoned | Role::Damaged => false,
+        });
+        voters.map(|(id, member)| (id.0, member.node)).collect()
+    }
+
     fn of(&self, wanted: impl Fn(&Member) -> bool) -> Option<(ReplicaId, Member)> {
         let found = self.members.iter().find(|(_, member)| wanted(member));
         found.map(|(replica, member)| (*replica, *member))

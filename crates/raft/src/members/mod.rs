@@ -72,6 +72,9 @@ pub enum MembersError {
     /// The group cannot have these voters, or not from where it is.
     #[error("rejected: {0}")]
     Refused(String),
+    /// The caller did not confirm that it still wants these voters.
+    #[error("these voters may no longer be wanted")]
+    Unconfirmed,
     /// The deadline passed, or leadership was lost, while a step was under way.
     #[error("the outcome is unknown")]
     Unknown,
@@ -131,12 +134,24 @@ impl<M: Machine> Group<M> {
         goal: BTreeMap<u64, u64>,
         deadline: Instant,
     ) -> Result<(), MembersError> {
+        self.set_voters_while(goal, deadline, || async { true })
+            .await
+    }
+
+    /// Like [`Self::set_voters`], but awaits `is_wanted` before each step. The step has no effect if the members have changed
+    /// since that call began, so an outdated goal cannot undo the steps of a later one.
+    pub async fn set_voters_while<F: Future<Output = bool>>(
+        &self,
+        goal: BTreeMap<u64, u64>,
+        deadline: Instant,
+        is_wanted: impl Fn() -> F,
+    ) -> Result<(), MembersError> {
         let change = Change {
             core: self.core(),
             goal,
             deadline,
         };
-        change.run().await
+        change.run(is_wanted).await
     }
 }
 
@@ -148,10 +163,17 @@ struct Change<'a> {
 }
 
 impl Change<'_> {
-    async fn run(&self) -> Result<(), MembersError> {
+    async fn run<F: Future<Output = bool>>(
+        &self,
+        is_wanted: impl Fn() -> F,
+    ) -> Result<(), MembersError> {
         loop {
             let view = self.look()?;
-            let waits_for = match next_step(&view, &self.goal).map_err(MembersError::Refused)? {
+            let step = next_step(&view, &self.goal).map_err(MembersError::Refused)?;
+            if matches!(step, Step::Propose(_)) && !is_wanted().await {
+                return Err(MembersError::Unconfirmed);
+            }
+            let waits_for = match step {
                 Step::Nothing => return Ok(()),
                 Step::Propose(changes) => match self.propose(&view, changes).await? {
                     Proposed::Reached => return Ok(()),
