@@ -178,15 +178,26 @@ fn fullness(node: &wire::Node) -> Option<String> {
     ))
 }
 
-/// A drain or decommission that was accepted while groups lacked replicas, or before the replication factor was raised.
+/// A drain or decommission that lacks nodes: it was accepted during a repair, or before a cordon or a higher replication factor.
 fn blocked_departure(survey: &wire::Survey, node: &wire::Node) -> Option<String> {
-    let (others, replication) = (wanted_replicas(survey), survey.replication as usize);
-    let is_waiting = node.answers && node.replicas > 0 && !keeps_replicas(node);
-    (is_waiting && others < replication).then(|| {
+    let is_on =
+        |group: &wire::Group, node: u64| group.replicas.iter().any(|replica| replica.node == node);
+    let places = |group: &wire::Group| {
+        let others = survey.nodes.iter().filter(|other| keeps_replicas(other));
+        others
+            .filter(|other| other.state() == NodeState::Active || is_on(group, other.node))
+            .count()
+    };
+    if !node.answers || keeps_replicas(node) {
+        return None;
+    }
+    let groups = survey.groups.iter().filter(|group| is_on(group, node.node));
+    let (others, replication) = (groups.map(places).min()?, survey.replication as usize);
+    (others < replication).then(|| {
         let id = names::id(node.node);
         format!(
-            "node {id} cannot move its replicas away, since the other nodes can hold only {others} of {replication}: add a node, \
-             lower the replication factor, or run `hikyaku node uncordon {id}`"
+            "node {id} cannot move its replicas away, since the other nodes can hold only {others} of {replication}: add or uncordon \
+             another node, lower the replication factor, or run `hikyaku node uncordon {id}`"
         )
     })
 }
@@ -283,10 +294,11 @@ mod tests {
         for state in [NodeState::Draining, NodeState::Decommissioning] {
             let mut survey = healthy();
             survey.nodes[2].set_state(state);
+            survey.nodes.push(node(4, NodeState::Cordoned));
             let found = problems(&survey).concat();
             assert!(found.contains("can hold only 2 of 3"), "{found}");
 
-            survey.nodes.push(node(4, NodeState::Active));
+            survey.nodes[3].set_state(NodeState::Active);
             assert_eq!(problems(&survey), Vec::<String>::new());
         }
     }
