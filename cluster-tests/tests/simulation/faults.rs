@@ -242,6 +242,11 @@ impl Faults {
             let Some((_, event)) = self.events.pop() else {
                 return;
             };
+            let mut report_link = |sim: &mut Sim<'_>, hosts: [&'static str; 2], change| {
+                for server in hosts.into_iter().filter(|host| *host != CLIENTS) {
+                    changed(sim, server, change);
+                }
+            };
             match event {
                 Event::Begin(fault, server) => self.begin(sim, fault, server, &mut changed),
                 Event::End(fault, server) => self.end(sim, fault, server, &mut changed),
@@ -249,13 +254,21 @@ impl Faults {
                 Event::Hold(one, other) => {
                     self.note(Fault::Hold, true);
                     self.link(sim, one, other, |link| link.holds += 1);
+                    report_link(sim, [one, other], Change::Begins(Fault::Hold));
                 }
-                Event::Release(one, other) => self.link(sim, one, other, |link| link.holds -= 1),
+                Event::Release(one, other) => {
+                    self.link(sim, one, other, |link| link.holds -= 1);
+                    report_link(sim, [one, other], Change::Ends(Fault::Hold));
+                }
                 Event::Cut(one, other) => {
                     self.note(Fault::Cut, true);
                     self.link(sim, one, other, |link| link.cuts += 1);
+                    report_link(sim, [one, other], Change::Begins(Fault::Cut));
                 }
-                Event::Mend(one, other) => self.link(sim, one, other, |link| link.cuts -= 1),
+                Event::Mend(one, other) => {
+                    self.link(sim, one, other, |link| link.cuts -= 1);
+                    report_link(sim, [one, other], Change::Ends(Fault::Cut));
+                }
             }
         }
     }
