@@ -351,8 +351,17 @@ async fn a_cluster_of_format_level_16_opens_whole() -> anyhow::Result<()> {
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn a_cluster_of_format_level_17_opens_whole() -> anyhow::Result<()> {
-    let servers = check_cluster("level-17-cluster.tar.gz").await?;
-    waiting::healthy_at(&servers[0], 17).await?;
+    check_cluster_of_level_17_or_later(17).await
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_18_opens_whole() -> anyhow::Result<()> {
+    check_cluster_of_level_17_or_later(18).await
+}
+
+async fn check_cluster_of_level_17_or_later(level: u32) -> anyhow::Result<()> {
+    let servers = check_cluster(&format!("level-{level}-cluster.tar.gz")).await?;
+    waiting::healthy_at(&servers[0], level).await?;
     check_features_up_to_level_13(&servers).await?;
     plans::check(&servers[0]).await?;
     identities::check(&servers[2]).await?;

@@ -191,7 +191,7 @@ pub fn run(
         let options = async move {
             // It checks guarantees that earlier levels do not give.
             site.wait_for(Feature::ExactLimits).await;
-            workload::run(client, seed, site.applied.clone()).await
+            workload::run(client, seed, &site).await
         };
         let options = has_options.then(|| options.boxed_local());
         clients::start(sim, servers, work, CLOCK_BOUND_MS, options)

@@ -100,6 +100,7 @@ features! {
     17 DefaultGroupRestore: "A restore fills an existing `default` schedule group.",
     17 ConditionalEdits: "An edit of a rule or of a bus's settings applies only to the version that it has read.",
     17 TenantHistory: "A tenant records its past labels, its deletion and when a restore added it, for its usage records.",
+    18 LatePublishes: "A subscription's replay resumes for a message that was matched before the subscription existed.",
 }
 
 impl FormatLevel {
@@ -135,6 +136,7 @@ impl FormatLevel {
             15 => Some("0.14.0"),
             16 => Some("0.15.0"),
             17 => Some("0.16.0"),
+            18 => Some("0.19.0"),
             _ => None,
         }
     }

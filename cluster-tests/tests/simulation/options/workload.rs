@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::{join, join_all, join5};
 use hikyaku_cluster_tests::applied_entries::AppliedEntries;
-use hikyaku_queue::SHORT_DELAY_MAX_MS;
+use hikyaku_queue::{Feature, SHORT_DELAY_MAX_MS};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
@@ -19,6 +19,7 @@ use super::replays::{Archive, History, consume};
 use super::timed::{ABANDONED, RETRIED, TimedQueue};
 use crate::retry::Retry;
 use crate::runner::FIRED;
+use crate::site::Site;
 
 /// The accuracy of time across an outage, 250 ms, plus the skew between two nodes.
 const TOLERANCE: Duration = Duration::from_millis(650);
@@ -60,12 +61,12 @@ const HOLDS_MS: [u64; 3] = [0, 200, 1_200];
 pub struct Scheduled(Client, Vec<TimedQueue>, AppliedEntries);
 
 /// Runs until only the messages with long delays are left.
-pub async fn run(client: Client, seed: u64, applied: AppliedEntries) -> Scheduled {
+pub async fn run(client: Client, seed: u64, site: &Site) -> Scheduled {
     let mut rng = StdRng::seed_from_u64(seed);
     let standard_drops: bool = rng.random();
     let queues = [("timed", standard_drops), ("timed.fifo", !standard_drops)];
     let queues = queues.map(|(name, drops)| timed(client.clone(), name, drops, rng.random()));
-    let replays = (history(client.clone()), archive(client.clone()));
+    let replays = (history(client.clone()), archive(client.clone(), site));
     let limited = limited(client.clone(), rng.random_bool(0.3));
     let limited = join(
         limited,
@@ -76,7 +77,7 @@ pub async fn run(client: Client, seed: u64, applied: AppliedEntries) -> Schedule
         limited_life_cycle::run(client.clone(), queue).await;
     };
     let (queues, ..) = join5(join_all(queues), replays.0, replays.1, limited, life_cycle).await;
-    Scheduled(client, queues, applied)
+    Scheduled(client, queues, site.applied.clone())
 }
 
 impl Scheduled {
@@ -230,7 +231,9 @@ async fn history(mut client: Client) {
     );
 }
 
-async fn archive(mut client: Client) {
+async fn archive(mut client: Client, site: &Site) {
+    // At earlier levels, a publish that overlaps a whole replay can miss its subscription.
+    site.wait_for(Feature::LatePublishes).await;
     let archive = Archive::create(&mut client).await;
     let mut subscriber = client.clone();
     let subscribe = async {

@@ -68,7 +68,8 @@ struct Resolver<'a> {
 }
 
 impl<'a> Batch<'a> {
-    /// Takes ticks while the command has room. One that cannot fire is postponed, so that it blocks no other.
+    /// Takes ticks while the command has room. One that cannot fire is postponed, so that it blocks no other, unless it
+    /// waits for the metadata.
     pub async fn of(
         delivery: &'a Delivery,
         source: &QueueRecord,

@@ -174,6 +174,13 @@ impl Report {
     }
 }
 
+impl Subscriber {
+    /// Whether the messages were tested against it. They are not while it is unconfirmed.
+    pub(crate) fn was_matched(&self) -> bool {
+        self.filtered != 0 || !self.routes.is_empty()
+    }
+}
+
 fields! { Publish { messages, subscribers, backlog_max, is_current } }
 fields! { Subscriber { id, filtered, routes } }
 /// Precedes a flag, from whose 0 and 1 its byte differs. The default takes no byte.

@@ -3,6 +3,8 @@
 //! The slice of a topic never has messages. It holds the topic's descriptor and, if it is FIFO, its deduplication ids and
 //! its archive.
 
+use std::collections::BTreeSet;
+
 use crate::outbox::backlog_limit::BacklogLimit;
 
 use super::{Partition, effects, without_effect};
@@ -102,6 +104,10 @@ impl Partition {
             return Reply::BacklogFull(subscription);
         }
         let slice = self.use_slice(topic);
+        let last_archived = slice
+            .option_state
+            .as_ref()
+            .map(|state| state.history.last());
         let mut accepted = Vec::with_capacity(publish.messages.len());
         let results = (0..).zip(&publish.messages).map(|(position, message)| {
             let name = PackedName::new(context.applied.index, first_ordinal + position);
@@ -119,6 +125,23 @@ impl Partition {
         let results = results.collect();
         let is_fifo = slice.descriptor.kind != QueueKind::Standard;
         let is_ordered = is_fifo && context.level.supports(Feature::OrderedDeadLetters);
+        let may_miss_replays =
+            !is_latest && !accepted.is_empty() && context.level.supports(Feature::LatePublishes);
+        if may_miss_replays
+            && let Some((state, last)) = slice.option_state.as_mut().zip(last_archived)
+            && state.options.history_seconds.is_some()
+        {
+            let subscribers = publish.subscribers.iter();
+            let matched = subscribers.filter(|subscriber| subscriber.was_matched());
+            let matched: BTreeSet<_> = matched.map(|subscriber| subscriber.id).collect();
+            for (_, replay) in state
+                .replays
+                .iter_mut()
+                .filter(|(id, _)| !matched.contains(id))
+            {
+                replay.resume_after(last, accepted.len());
+            }
+        }
         let rest = self.defer_for_replays(topic, publish, &accepted);
         self.reindex(topic);
         self.outboxes.publish(

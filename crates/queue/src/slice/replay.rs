@@ -82,6 +82,21 @@ impl Replay {
         }
     }
 
+    /// Lets a subscription's replay find the next messages in the history, because their publish has no routes for it.
+    /// `last` is the name before them.
+    pub fn resume_after(&mut self, last: PackedName, messages: usize) {
+        if self.order.target.is_some() || self.order.until_ms.is_some() {
+            return;
+        }
+        match self.state {
+            ReplayState::Running => {}
+            ReplayState::Completed => (self.state, self.cursor) = (ReplayState::Running, last),
+            ReplayState::Cancelled | ReplayState::Failed => return,
+        }
+        self.remaining += (std::mem::take(&mut self.held).len() + messages) as u64;
+        self.end = None;
+    }
+
     /// The names that it has yet to pass.
     pub fn ahead(&self, history: &History) -> impl Iterator<Item = PackedName> {
         let end = self.end.unwrap_or(PackedName::LAST);

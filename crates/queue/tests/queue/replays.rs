@@ -1,9 +1,9 @@
 //! Histories and replays in one partition, with the test as the leader.
 
 use hikyaku_queue::{
-    ChosenMessage, Destination, Name, Operation, PartitionId, Publish, Purpose, QueueId, QueueKind,
-    QueueOptions, ReplayItem, ReplayOrder, ReplayProgress, ReplayState, ReplayStep, Reply, Route,
-    SendMessage, Subscriber, SubscriptionId, Target,
+    ChosenMessage, Destination, Feature, Name, Operation, PartitionId, Publish, Purpose, QueueId,
+    QueueKind, QueueOptions, ReplayItem, ReplayOrder, ReplayProgress, ReplayState, ReplayStep,
+    Reply, Route, SendMessage, Subscriber, SubscriptionId, Target,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -153,6 +153,21 @@ impl Source {
             self.apply(Operation::Publish(publish)),
             Reply::Sent(_)
         ));
+    }
+
+    /// A publish that was matched before the subscription existed.
+    fn publish_by_earlier_descriptor(&mut self) {
+        let publish = Publish {
+            messages: self.messages(2),
+            subscribers: Vec::new(),
+            backlog_max: u32::MAX,
+            is_current: true,
+        };
+        let mut command = self.host.command(Operation::Publish(publish));
+        command.descriptor_version -= 1;
+        command.not_after = self.now;
+        let reply = self.host.apply_command(self.now, command);
+        assert!(matches!(reply, Reply::Sent(_)), "{reply:?}");
     }
 
     fn remove(&mut self, name: Name) -> bool {
@@ -367,6 +382,32 @@ fn a_subscription_catches_up_again_after_too_many_held_publishes() {
     source.apply(Operation::Replay(stale));
     source.publish(1);
     assert_eq!(source.finish(), source.names());
+}
+
+#[test]
+fn a_publish_from_before_a_subscription_reaches_it_in_order_at_any_stage_of_its_replay() {
+    for (archived, steps) in [(0, 0), (3, 0), (3, 1), (3, 2)] {
+        let mut source = Source::new(FIFO);
+        source
+            .host
+            .set_level_and_day(0, Feature::LatePublishes.level(), 0);
+        (0..archived).for_each(|_| source.publish(1));
+        source.relay();
+        source.taken.clear();
+        source.set_order(open_ended(0));
+        for _ in 0..steps {
+            let step = source.read(10);
+            // Fixes the end behind this message, and holds the next one.
+            source.publish(1);
+            source.apply(Operation::Replay(step.unwrap()));
+            source.publish(1);
+        }
+        source.publish_by_earlier_descriptor();
+        source.host.reopen();
+        source.publish(1);
+        assert_eq!(source.finish(), source.names(), "{archived} {steps}");
+        assert_eq!(source.progress().state, ReplayState::Completed);
+    }
 }
 
 #[derive(Debug, Clone)]

@@ -36,9 +36,6 @@ use crate::limits::pacing::pace_copies;
 /// The most pairs of a subscription and a message that are matched on the runtime's own threads.
 const QUICK_DELIVERIES: usize = 1_000;
 
-/// How often messages are matched while their topic keeps changing. Only a topic with an archive needs more than two.
-const ATTEMPTS_MAX: usize = 16;
-
 pub(super) async fn single(
     topic: TopicArn,
     message: WireMessage<'_>,
@@ -148,7 +145,7 @@ async fn publish_to(
 ) -> Result<Vec<Sent>, SnsError> {
     let (topics, topic_arn) = (call.delivery, arn.to_string());
     let mut is_paced = false;
-    for is_current in (0..ATTEMPTS_MAX).map(|attempt| attempt > 0) {
+    for is_current in [false, true] {
         if is_current {
             call.refresh().await?;
         } else if !call.node.has_recent_catalogue() {
@@ -195,8 +192,7 @@ async fn publish_to(
             messages: heads,
             subscribers: fan_out.subscribers,
             backlog_max: topics.config.backlog_messages,
-            // A replay that was ordered since the barrier may have ended, and its subscription would never get these messages.
-            is_current: is_current && plan.topic.options().history_seconds.is_none(),
+            is_current,
         };
         match call
             .delivery

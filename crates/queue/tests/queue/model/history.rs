@@ -1,6 +1,6 @@
 //! The model's histories, and the cursors of replays. It has no outboxes, so a replay never waits.
 
-use hikyaku_queue::{Name, ReplayOrder, ReplayStep, Reply, SendMessage};
+use hikyaku_queue::{Name, Publish, ReplayOrder, ReplayStep, Reply, SendMessage};
 
 use super::{Kept, Queue, Replay, SECOND};
 
@@ -38,7 +38,7 @@ impl Queue {
         self.history.drain(..old);
     }
 
-    fn last_kept_until(&self, stamp: u64) -> Name {
+    pub(super) fn last_kept_until(&self, stamp: u64) -> Name {
         let last = self.history.iter().rfind(|it| it.stamp <= stamp);
         last.map_or(BEFORE_ALL, |it| it.name)
     }
@@ -72,8 +72,27 @@ impl Queue {
         Replay {
             order,
             is_running: cursor < last,
+            is_completed: cursor >= last,
             cursor,
             end: has_end.then_some(last),
+        }
+    }
+
+    /// An outdated publish has added messages after `last`. The replays of subscriptions that it skips have to read them.
+    pub(super) fn resume_replays(&mut self, publish: &Publish, last: Name) {
+        for replay in &mut self.replays {
+            let order = replay.order;
+            let mut subscribers = publish.subscribers.iter();
+            let is_skipped = !subscribers.any(|subscriber| {
+                subscriber.id == order.id
+                    && (subscriber.filtered != 0 || !subscriber.routes.is_empty())
+            });
+            if is_skipped && order.target.is_none() && order.until_ms.is_none() {
+                if std::mem::take(&mut replay.is_completed) {
+                    (replay.is_running, replay.cursor) = (true, last);
+                }
+                replay.end = None;
+            }
         }
     }
 
@@ -94,6 +113,7 @@ impl Queue {
         replay.cursor = passed.last().copied().unwrap_or(replay.cursor);
         replay.end = replay.end.or(step.is_last.then_some(last));
         replay.is_running = !step.has_failed && (replay.end.is_none() || !ahead.is_empty());
+        replay.is_completed = !step.has_failed && !replay.is_running;
         Reply::Recorded
     }
 }

@@ -76,6 +76,7 @@ struct Kept {
 struct Replay {
     order: ReplayOrder,
     is_running: bool,
+    is_completed: bool,
     cursor: Name,
     end: Option<Name>,
 }

@@ -31,6 +31,7 @@ impl Model {
         if !is_current || !topic.descriptor.spread.contains(&topic.partition) {
             return Reply::Outdated;
         }
+        let last = topic.last_kept_until(u64::MAX);
         let named = (first.ordinal..).zip(&publish.messages);
         let sent = named.map(|(ordinal, message)| {
             let name = Name { ordinal, ..first };
@@ -40,7 +41,14 @@ impl Model {
             }
             Ok(sent)
         });
-        Reply::Sent(sent.collect())
+        let reply = Reply::Sent(sent.collect());
+        if topic.descriptor.version != command.descriptor_version
+            && topic.last_kept_until(u64::MAX) != last
+            && topic.level.supports(Feature::LatePublishes)
+        {
+            topic.resume_replays(publish, last);
+        }
+        reply
     }
 
     fn deliver(&mut self, first: Name, id: QueueId, deliver: &Deliver) -> Reply {
