@@ -45,8 +45,13 @@ async fn find(
     }
 }
 
+/// Without an end, a subscription gets everything since the order, even if the period starts later.
 fn is_in_period(order: &ReplayOrder, at_ms: u64) -> bool {
-    (order.from_ms..=order.until_ms.unwrap_or(u64::MAX)).contains(&at_ms)
+    match (order.until_ms, order.target) {
+        (Some(until_ms), _) => (order.from_ms..=until_ms).contains(&at_ms),
+        (None, Some(_)) => at_ms >= order.from_ms,
+        (None, None) => at_ms >= order.from_ms.min(order.started_ms),
+    }
 }
 
 /// A `Timestamp` is from the clock of one node. If that was wrong, the cluster's time decides, so that no replay skips the
@@ -131,4 +136,31 @@ async fn for_subscription(
     let items = slots.run(node, tenant, page.messages.len(), item_of).await;
     let items: Option<Vec<_>> = items.into_iter().collect();
     Some(items?.into_iter().flatten().collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use hikyaku_queue::SubscriptionId;
+
+    use super::*;
+
+    #[test]
+    fn new_messages_follow_a_replay_whose_starting_point_is_ahead_of_its_order() {
+        let open_ended = ReplayOrder {
+            id: SubscriptionId([1; 16]),
+            started_ms: 1_000,
+            from_ms: 5_000,
+            until_ms: None,
+            target: None,
+            rate: None,
+            is_cancelled: false,
+        };
+        let bounded = ReplayOrder {
+            until_ms: Some(6_000),
+            ..open_ended
+        };
+        let included = |order| [999, 1_000, 5_000, 6_001].map(|at_ms| is_in_period(&order, at_ms));
+        assert_eq!(included(open_ended), [false, true, true, true]);
+        assert_eq!(included(bounded), [false, false, true, false]);
+    }
 }
