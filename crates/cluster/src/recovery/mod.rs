@@ -316,7 +316,7 @@ impl Node {
         Ok(())
     }
 
-    /// Has the metadata know that a replica, the only voter of its group, is the only one.
+    /// Has the metadata know that a replica, the only voter of its group, is the only intact one.
     async fn keep_only(
         &self,
         group: GroupKey,
@@ -325,8 +325,7 @@ impl Node {
         for _ in 0..STEPS_MAX {
             let replicas = self.replicas(group).await?;
             let Some(step) = next_recovery_step(group, &replicas, kept) else {
-                let is_kept = replicas.members.keys().eq([&kept.0]);
-                return if is_kept {
+                return if replicas.members.contains_key(&kept.0) {
                     Ok(())
                 } else {
                     let reason = "the metadata lists no intact replica".to_owned();

@@ -1,7 +1,10 @@
 //! Groups that lost most of their replicas for good go on when an operator says so.
 
 use std::collections::BTreeSet;
+use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
+use std::task::Poll;
 use std::time::Duration;
 
 use hikyaku_cluster::{RecoveredGroup, RecoveryError, RecoveryOrder};
@@ -15,7 +18,8 @@ use super::membership::{
     join, wait_for_record, wait_until_on, wait_until_replicated, wait_until_spread,
 };
 use super::support::{
-    Expect, bodies, cluster, disks, lose, lose_all, message, queue, receive_all, send, up_to,
+    Expect, bodies, cluster, disks, lose, lose_all, message, queue, receive_all, send,
+    start_founders, up_to,
 };
 
 pub fn order(lost: &[u64]) -> RecoveryOrder {
@@ -119,6 +123,43 @@ async fn a_recovery_that_was_cut_short_goes_on() {
         new.stop().await;
         left.stop().await;
     }
+}
+
+/// While the recovery stalls, the metadata leader makes the other survivors voters again.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_recovery_that_stalls_drops_no_survivor_that_votes_again() {
+    let wires = Wires::default();
+    let seven_replicas = |mut builder: NodeBuilder| {
+        builder.settings.replication = 7;
+        builder
+    };
+    let mut nodes = start_founders(&wires, &disks(), seven_replicas).await;
+    for node in 4..=7 {
+        nodes.push(join(&wires, node, &Arc::new(SimDisk::new(node))).await);
+    }
+    wait_until_on(&nodes[0], 1..=7).await;
+    let orders = queue(&nodes[0], "orders", false).await;
+    send(&nodes[0], &orders, vec![message(1)]).await;
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    lose_all(&wires, nodes.split_off(3)).await;
+
+    let order = order(&[4, 5, 6, 7]);
+    let mut recovery = pin!(nodes[0].recover(&order));
+    let until_given_up = poll_fn(|context| {
+        assert!(recovery.as_mut().poll(context).is_pending());
+        let cluster = nodes[0].catalogue().cluster().expect("founded");
+        match cluster.node(7).expect("a member").state {
+            NodeState::Active => Poll::Pending,
+            _ => Poll::Ready(()),
+        }
+    });
+    until_given_up.await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    recovery.await.expect("recovered");
+
+    wait_until_on(&nodes[0], [1, 2, 3]).await;
+    queue(&nodes[1], "later", false).await;
+    assert_eq!(receive_all(&nodes[2], &orders, 1).await.len(), 1);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

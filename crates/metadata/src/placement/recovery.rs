@@ -8,8 +8,8 @@ use crate::command::replica::replica_removed::ReplicaRemoved;
 use crate::command::replica::start_move::StartMove;
 use crate::record::replicas::{GroupKey, Member, ReplicaId, Replicas, Role};
 
-/// The next command that leads to `kept`, a replica on `node`, being the only replica of the group; `None` when it is, or
-/// when it cannot be.
+/// The next command that leads to `kept`, a replica on `node`, being the only intact replica of the group; `None` when it
+/// is, or when it cannot be.
 ///
 /// The replica is the only voter of its Raft group already. It may be one that the metadata do not know: a new one,
 /// or one that is younger than an old copy of the metadata.
@@ -29,7 +29,6 @@ pub fn next_recovery_step(
     };
     let abandon = || Command::AbandonMove(AbandonMove { group, version });
     let is_gone = |member: &Member| matches!(member.role, Role::Damaged | Role::Abandoned);
-    let mut others = replicas.members.iter().filter(|(id, _)| **id != kept);
     let Some(known) = replicas.members.get(&kept) else {
         // It can be added when nothing else changes and its node has no other replica.
         if replicas.joining().or(replicas.leaving()).is_some() {
@@ -67,10 +66,8 @@ pub fn next_recovery_step(
         Role::Leaving => return Some(abandon()),
         Role::Voter | Role::Abandoned | Role::Damaged => {}
     }
-    let (replica, other) = others.next()?;
-    Some(if is_gone(other) {
-        remove(*replica)
-    } else {
-        damage(*replica)
-    })
+    // The balancer may have made another survivor a voter again, so only the balancer removes the others.
+    let mut members = replicas.members.iter();
+    let (other, _) = members.find(|(id, member)| **id != kept && !is_gone(member))?;
+    Some(damage(*other))
 }

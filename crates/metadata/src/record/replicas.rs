@@ -9,8 +9,8 @@
 //! - The old replica no longer votes: it is *removed*, and its node drops its data. This waits while
 //!   most of the other voters are not alive, because without the old one they would be no majority.
 //! - A move that cannot finish is abandoned: a joining replica is *abandoned* and dropped without
-//!   ever having voted, and the leaving one stays. If the group has already completed the step, that
-//!   is recorded instead.
+//!   ever having voted, and the leaving one stays. If the group had already removed that one, the
+//!   removal of the surplus replica, which comes next, sets the voters right.
 //!
 //! A replica may be **damaged** at any time: its node has lost entries or votes that the replica had
 //! confirmed, or cannot read them. It no longer counts, is taken out of the group without waiting

@@ -29,12 +29,17 @@ fn damaged() -> impl Strategy<Value = Command> {
     })
 }
 
-/// Takes all steps, and returns the replicas that are left.
+fn is_whole(member: &Member) -> bool {
+    !matches!(member.role, Role::Damaged | Role::Abandoned)
+}
+
+/// Takes all steps, and returns the intact replicas that are left.
 fn recover(cluster: &mut Cluster, kept: (ReplicaId, u64)) -> Vec<(ReplicaId, Member)> {
     for _ in 0..STEPS_MAX {
         let replicas = cluster.metadata.replicas(GROUP).unwrap();
         let Some(step) = next_recovery_step(GROUP, replicas, kept) else {
             let left = replicas.members.iter();
+            let left = left.filter(|(_, member)| is_whole(member));
             return left.map(|(id, member)| (*id, *member)).collect();
         };
         let reply = cluster.ask(1, step.clone());
@@ -78,8 +83,9 @@ fn an_abandoned_replica_is_never_the_last_one() {
     );
 
     // The only voter is on the node of the new replica, so the recovery cannot finish.
-    let left = recover(&mut cluster, (NEW, 12));
-    let roles: Vec<Role> = left.iter().map(|(_, member)| member.role).collect();
+    recover(&mut cluster, (NEW, 12));
+    let left = cluster.metadata.replicas(GROUP).unwrap().members.values();
+    let roles: Vec<Role> = left.map(|member| member.role).collect();
     assert_eq!(roles, [Role::Damaged]);
 }
 
@@ -136,7 +142,6 @@ proptest! {
             cluster.ask(1, command);
         }
         let members = cluster.metadata.replicas(GROUP).unwrap().members.clone();
-        let is_whole = |it: &Member| !matches!(it.role, Role::Damaged | Role::Abandoned);
         let kept = if is_new {
             // The metadata never removes the last voter that it knows.
             let votes = |it: &Member| matches!(it.role, Role::Voter | Role::Leaving);

@@ -73,7 +73,7 @@ pub enum MembersError {
     #[error("rejected: {0}")]
     Refused(String),
     /// The caller did not confirm that it still wants these voters.
-    #[error("these voters may no longer be wanted")]
+    #[error("the metadata did not confirm these voters")]
     Unconfirmed,
     /// The deadline passed, or leadership was lost, while a step was under way.
     #[error("the outcome is unknown")]

@@ -16,7 +16,7 @@ pub enum Step {
         /// The replica to remove.
         remove: Option<ReplicaId>,
     },
-    /// Abandon the move under way ([`crate::AbandonMove`]), unless the group has made its next step.
+    /// Abandon the move under way ([`crate::AbandonMove`]).
     Abandon {
         /// The group.
         group: GroupKey,
