@@ -67,8 +67,8 @@ pub enum Role {
     Leaving,
     /// It was joining, and will be dropped.
     Abandoned,
-    /// It has lost confirmed entries or votes. It neither votes nor leads, though the group may
-    /// still count it as a voter, and will be dropped.
+    /// It has lost confirmed entries or votes and is closed, or a forced recovery has given it up. The group may
+    /// still count it as a voter. It will be dropped.
     Damaged,
 }
 

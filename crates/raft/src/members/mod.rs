@@ -61,7 +61,7 @@ pub enum MembersError {
         leader_node: Option<u64>,
     },
     /// A newcomer did not catch up before the deadline, or is not heard from. It is a learner and goes
-    /// on catching up.
+    /// on catching up. Or it is a silent voter without which the new voters would have no quorum.
     #[error("replica {replica:x} is {behind} entries behind")]
     Lagging {
         /// The one that is furthest behind.

@@ -14,7 +14,7 @@ pub enum Step {
     Nothing,
     /// The last change must be committed first.
     Settle,
-    /// A newcomer must catch up first.
+    /// A newcomer must catch up first, or a voter without which the goal has no quorum must respond.
     CatchUp {
         replica: u64,
         behind: u64,
@@ -67,7 +67,11 @@ pub fn next_step(view: &View, goal: &BTreeMap<u64, u64>) -> Result<Step, String>
         .filter(|(seen, _)| !seen.is_caught_up())
         .map(|(seen, replica)| (seen.behind.unwrap_or(u64::MAX), replica))
         .max();
-    Ok(match furthest {
+    let silent: Vec<u64> = wanted.difference(&view.heard).copied().collect();
+    let loses_quorum = *voters != wanted && 2 * silent.len() >= wanted.len();
+    let needed = silent.first().filter(|_| loses_quorum);
+    let needed = needed.map(|replica| (view.behind.get(replica).copied().unwrap_or(0), *replica));
+    Ok(match furthest.or(needed) {
         Some((behind, replica)) => Step::CatchUp { replica, behind },
         _ if *voters != wanted => {
             let voters = ChangeMembers::ReplaceAllVoters(wanted);
@@ -172,6 +176,18 @@ mod tests {
         assert_eq!(step(&silent, &wanted), lags);
         let caught_up = learner(three(), 4, BEHIND_MAX);
         assert_eq!(step(&caught_up, &wanted), Step::Propose(replace(&wanted)));
+    }
+
+    #[test]
+    fn a_voter_stays_while_the_others_would_have_no_quorum() {
+        let mut view = three();
+        view.heard.remove(&2);
+        let waits = Step::CatchUp {
+            replica: 2,
+            behind: 0,
+        };
+        assert_eq!(step(&view, &[1, 2]), waits);
+        assert_eq!(step(&view, &[1, 3]), Step::Propose(replace(&[1, 3])));
     }
 
     #[test]
