@@ -193,6 +193,7 @@ fn recovery_failed(error: &RecoveryError) -> Status {
         | RecoveryError::MetadataLost
         | RecoveryError::NothingLeft(_)
         | RecoveryError::NoPlace(_)
+        | RecoveryError::Unreplicable(_)
         | RecoveryError::Replica { .. }
         | RecoveryError::Refused { .. }
         | RecoveryError::Node(_) => Status::failed_precondition(text),

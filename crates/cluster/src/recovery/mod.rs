@@ -101,6 +101,11 @@ pub enum RecoveryError {
     /// No node can take a replica of the group.
     #[error("no node can host a replica of {0}")]
     NoPlace(GroupKey),
+    /// The metadata can replace replicas only beside one that it lists as intact.
+    #[error(
+        "{0} runs on one replica that the metadata does not list as intact, so it cannot be replicated; back up the cluster and rebuild it"
+    )]
+    Unreplicable(GroupKey),
     /// A replica could not be made the only voter of its group.
     #[error("{group} has not recovered yet: {reason}")]
     Replica {
@@ -183,13 +188,19 @@ impl Node {
         let mut places = Vec::new();
         for (group, copy) in &stuck {
             places.push(match copy {
-                Some(copy) => copy.place(),
+                Some(copy) => {
+                    // Metadata that was rolled back may not list it, and can add it only beside an intact replica.
+                    self.register(*group, copy.place()).await?;
+                    copy.place()
+                }
                 None => self.place_anew(*group, &cluster, lost).await?,
             });
         }
         self.give_up(lost).await?;
+        // A group that fails must not keep the others from recovering.
+        let mut outcome = Ok(());
         for (group, copy) in alone {
-            self.finish(group, copy, lost).await?;
+            outcome = outcome.and(self.finish(group, copy, lost).await);
         }
         let work = stuck.into_iter().zip(places);
         let work = work.map(|((group, copy), place)| async move {
@@ -202,8 +213,9 @@ impl Node {
         });
         let mut work = futures_util::stream::iter(work).buffer_unordered(GROUPS_AT_ONCE);
         while let Some(done) = work.next().await {
-            done?;
+            outcome = outcome.and(done);
         }
+        outcome?;
         if let Some(rollback) = recovered.first_mut().and_then(|it| it.rollback.as_mut()) {
             rollback.complete(self.view()).await;
         }
@@ -325,11 +337,11 @@ impl Node {
         for _ in 0..STEPS_MAX {
             let replicas = self.replicas(group).await?;
             let Some(step) = next_recovery_step(group, &replicas, kept) else {
-                return if replicas.members.contains_key(&kept.0) {
+                let role = replicas.members.get(&kept.0).map(|member| member.role);
+                return if role == Some(Role::Voter) {
                     Ok(())
                 } else {
-                    let reason = "the metadata lists no intact replica".to_owned();
-                    Err(RecoveryError::Refused { group, reason })
+                    Err(RecoveryError::Unreplicable(group))
                 };
             };
             self.step(group, step).await?;
@@ -364,14 +376,26 @@ impl Node {
                 (ReplicaId(self.entropy().draw_nonzero_u64()), place.node)
             }
         };
+        let is_listed = self.register(group, kept).await?;
+        is_listed
+            .then_some(kept)
+            .ok_or(RecoveryError::NothingLeft(group))
+    }
+
+    /// Adds a replica to the metadata, unless it is listed. Returns `false` if it cannot be added.
+    async fn register(
+        &self,
+        group: GroupKey,
+        kept: (ReplicaId, u64),
+    ) -> Result<bool, RecoveryError> {
         for _ in 0..STEPS_MAX {
             let replicas = self.replicas(group).await?;
             if replicas.members.contains_key(&kept.0) {
-                return Ok(kept);
+                return Ok(true);
             }
             match next_recovery_step(group, &replicas, kept) {
                 Some(step) => self.step(group, step).await?,
-                None => return Err(RecoveryError::NothingLeft(group)),
+                None => return Ok(false),
             }
         }
         Err(RecoveryError::Metadata)

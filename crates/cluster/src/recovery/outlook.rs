@@ -37,8 +37,12 @@ pub enum Outlook<'a> {
 /// The outlook of a group of which these replicas are left. The members are those that the most complete copy knows.
 pub fn outlook(copies: &[Copy]) -> Outlook<'_> {
     let with_entries = copies.iter().filter(|copy| copy.replica.last.is_some());
-    // Of two that are equal, one that still has all that it confirmed.
-    let best = with_entries.max_by_key(|copy| (copy.replica.last, !copy.replica.is_old));
+    // Of two that are equal, one that still has all that it confirmed; then a voter, as a learner may have been abandoned.
+    let best = with_entries.max_by_key(|Copy { replica, .. }| {
+        let mut voters = replica.voters.iter().flatten();
+        let votes = voters.any(|voter| *voter == replica.replica);
+        (replica.last, !replica.is_old, votes)
+    });
     let Some(best) = best else {
         return Outlook::Lost;
     };
@@ -120,6 +124,15 @@ mod tests {
             copy(2, (3, 90), false, joint),
         ];
         assert_eq!(outlook(&changing), Outlook::Stuck(&changing[1]));
+    }
+
+    #[test]
+    fn a_voter_is_preferred_to_a_learner_with_the_same_log() {
+        let same = [
+            copy(1, (3, 99), false, THREE),
+            copy(4, (3, 99), false, THREE),
+        ];
+        assert_eq!(outlook(&same), Outlook::Stuck(&same[0]));
     }
 
     #[test]

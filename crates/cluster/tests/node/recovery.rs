@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use hikyaku_cluster::{RecoveredGroup, RecoveryError, RecoveryOrder};
+use hikyaku_cluster::{Node, RecoveredGroup, RecoveryError, RecoveryOrder};
 use hikyaku_metadata::{Command, GroupKey, NodeState, ReplicaDamaged, Role};
 use hikyaku_queue::PartitionId;
 use hikyaku_storage::SimDisk;
@@ -28,6 +28,22 @@ pub fn order(lost: &[u64]) -> RecoveryOrder {
         start_empty: false,
         plan_only: false,
     }
+}
+
+/// Runs a recovery on `node`, and stalls it for a while when it has begun to decommission `lost`.
+pub async fn stall_after_giving_up<F: Future>(recovery: F, node: &Node, lost: u64) -> F::Output {
+    let mut recovery = pin!(recovery);
+    let until_given_up = poll_fn(|context| {
+        assert!(recovery.as_mut().poll(context).is_pending());
+        let cluster = node.catalogue().cluster().expect("bootstrapped");
+        match cluster.node(lost).expect("known").state {
+            NodeState::Decommissioning | NodeState::Decommissioned => Poll::Ready(()),
+            _ => Poll::Pending,
+        }
+    });
+    until_given_up.await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    recovery.await
 }
 
 fn groups(recovered: &[RecoveredGroup]) -> Vec<GroupKey> {
@@ -144,18 +160,8 @@ async fn a_recovery_that_stalls_drops_no_survivor_that_votes_again() {
     lose_all(&wires, nodes.split_off(3)).await;
 
     let order = order(&[4, 5, 6, 7]);
-    let mut recovery = pin!(nodes[0].recover(&order));
-    let until_given_up = poll_fn(|context| {
-        assert!(recovery.as_mut().poll(context).is_pending());
-        let cluster = nodes[0].catalogue().cluster().expect("founded");
-        match cluster.node(7).expect("a member").state {
-            NodeState::Active => Poll::Pending,
-            _ => Poll::Ready(()),
-        }
-    });
-    until_given_up.await;
-    tokio::time::sleep(Duration::from_secs(30)).await;
-    recovery.await.expect("recovered");
+    let recovered = stall_after_giving_up(nodes[0].recover(&order), &nodes[0], 7).await;
+    recovered.expect("recovered");
 
     wait_until_on(&nodes[0], [1, 2, 3]).await;
     queue(&nodes[1], "later", false).await;

@@ -16,6 +16,7 @@ use hikyaku_test_node::Wires;
 use tokio::time::sleep;
 
 use super::membership::{join, wait_until_placed, wait_until_replicated, wait_until_spread};
+use super::recovery::stall_after_giving_up;
 use super::routers::router;
 use super::support::{
     Expect, bodies, cluster, disks, lose, message, new_queue, ordered, queue, send, up_to,
@@ -308,6 +309,47 @@ async fn replicas_that_moved_in_the_lost_history_are_kept() {
     );
     let replicas = cluster.any().catalogue().replicas(group).expect("placed");
     assert!(!replicas.is_lost(), "{replicas:?}");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_partition_recovers_from_a_replica_that_the_recovered_metadata_does_not_list() {
+    let mut cluster = Cluster::of(7).await;
+    let metadata = cluster.hosts(GroupKey::Metadata);
+    let orders = queue(cluster.any(), "orders", false).await;
+    let group = GroupKey::Partition(orders.descriptor.spread[0]);
+    let hosts = cluster.hosts(group);
+    let survivor = *metadata.iter().find(|node| !hosts.contains(node)).unwrap();
+    let drained = *hosts.iter().find(|node| !metadata.contains(node)).unwrap();
+    let image = cluster.stop(survivor).await;
+    sleep(Duration::from_secs(5)).await;
+    for node in &metadata {
+        cluster.set_state(*node, NodeState::Cordoned).await;
+    }
+    cluster.set_state(drained, NodeState::Draining).await;
+    let is_drained = |groups: &[BTreeSet<u64>]| !groups.iter().any(|on| on.contains(&drained));
+    wait_until_placed(cluster.any(), "drained", is_drained).await;
+    send(cluster.any(), &orders, vec![message(1)]).await;
+    sleep(SETTLE).await;
+
+    let mut lost: BTreeSet<u64> = metadata.into_iter().chain(hosts).collect();
+    lost.retain(|node| ![survivor, drained].contains(node));
+    for node in &lost {
+        cluster.stop(*node).await;
+    }
+    cluster.start(survivor, image).await;
+    sleep(SETTLE).await;
+    let order = RecoveryOrder {
+        lost: lost.clone(),
+        start_empty: true,
+        plan_only: false,
+    };
+    let node = &cluster.nodes[&survivor];
+    let recovery = node.recover(&order);
+    // The drained node has time to report that it lacks its replica.
+    let recovered = stall_after_giving_up(recovery, node, *lost.first().unwrap()).await;
+    recovered.expect("recovered");
+    assert_eq!(bodies(&node.received(&orders, up_to(10)).await), [1]);
+    wait_until_replicated(node).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
