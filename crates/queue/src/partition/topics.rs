@@ -127,20 +127,8 @@ impl Partition {
         let is_ordered = is_fifo && context.level.supports(Feature::OrderedDeadLetters);
         let may_miss_replays =
             !is_latest && !accepted.is_empty() && context.level.supports(Feature::LatePublishes);
-        if may_miss_replays
-            && let Some((state, last)) = slice.option_state.as_mut().zip(last_archived)
-            && state.options.history_seconds.is_some()
-        {
-            let subscribers = publish.subscribers.iter();
-            let matched = subscribers.filter(|subscriber| subscriber.was_matched());
-            let matched: BTreeSet<_> = matched.map(|subscriber| subscriber.id).collect();
-            for (_, replay) in state
-                .replays
-                .iter_mut()
-                .filter(|(id, _)| !matched.contains(id))
-            {
-                replay.resume_after(last, accepted.len());
-            }
+        if let Some(last) = last_archived.filter(|_| may_miss_replays) {
+            self.resume_unmatched_replays(topic, publish, last, accepted.len());
         }
         let rest = self.defer_for_replays(topic, publish, &accepted);
         self.reindex(topic);
@@ -205,6 +193,29 @@ impl Partition {
         self.outboxes.set_mark(queue, deliver.source, mark);
         let reply = Reply::Delivered { inserted };
         Outcome { reply, effects }
+    }
+
+    /// Lets the replays of subscriptions that a publish was not matched against read its messages from the archive, where
+    /// they follow `last`.
+    fn resume_unmatched_replays(
+        &mut self,
+        topic: QueueId,
+        publish: &Publish,
+        last: PackedName,
+        messages: usize,
+    ) {
+        let state = self.use_slice(topic).option_state.as_mut();
+        let Some(state) = state.filter(|state| state.options.history_seconds.is_some()) else {
+            return;
+        };
+        let subscribers = publish.subscribers.iter();
+        let matched = subscribers.filter(|subscriber| subscriber.was_matched());
+        let matched: BTreeSet<_> = matched.map(|subscriber| subscriber.id).collect();
+        for (id, replay) in &mut state.replays {
+            if !matched.contains(id) {
+                replay.resume_after(last, messages);
+            }
+        }
     }
 
     /// Sets aside the messages for subscriptions that a replay keeps from getting them now. Returns the rest of the
