@@ -3956,6 +3956,9 @@ pub struct HostedReplica {
     /// only in response to a query
     #[prost(message, optional, tag = "36")]
     pub history: ::core::option::Option<TermHistory>,
+    /// the newest that it knows; only in response to a query
+    #[prost(message, repeated, tag = "37")]
+    pub voters: ::prost::alloc::vec::Vec<VoterSet>,
 }
 /// Nested message and enum types in `HostedReplica`.
 pub mod hosted_replica {

@@ -12,7 +12,7 @@ use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{NodeBuilder, Wires, address};
 use hikyaku_test_support::wait::Wait;
 
-use super::support::{Expect, bodies, cluster, disks, lose, message, queue, send, up_to};
+use super::support::{Expect, bodies, cluster, disks, lose, lose_all, message, queue, send, up_to};
 
 /// How long moves may take, in the test's time.
 const TIME_LIMIT: Duration = Duration::from_secs(600);
@@ -209,4 +209,25 @@ async fn a_node_that_was_removed_while_it_was_away_learns_it() {
     let back = join(&wires, away.id(), &disks[place]).await;
     let refused = tokio::time::timeout(TIME_LIMIT, back.refused()).await;
     assert_eq!(refused, Ok(JoinNodeError::Decommissioned(away.id())));
+}
+
+/// The voters that the returning node knows have no majority, but the current ones do.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_node_that_missed_a_move_forms_a_quorum_with_the_new_replica() {
+    let (wires, disks) = (Wires::default(), disks());
+    let mut nodes = cluster(&wires, &disks).await;
+    let orders = queue(&nodes[0], "orders", false).await;
+    let new = join(&wires, 4, &Arc::new(SimDisk::new(4))).await;
+    wait_for_record(&nodes[0], 4, |_| true).await;
+    lose(&wires, nodes.remove(0)).await;
+    set_state(&nodes[0], 3, NodeState::Draining).await;
+    wait_until_on(&nodes[0], [1, 2, 4]).await;
+    send(&new, &orders, vec![message(1)]).await;
+    lose_all(&wires, nodes).await;
+
+    let back = join(&wires, 1, &disks[0]).await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    assert!(back.is_ready());
+    queue(&back, "later", false).await;
+    assert_eq!(bodies(&back.received(&orders, up_to(10)).await), [1]);
 }

@@ -49,6 +49,8 @@ pub struct Evidence<'a> {
     pub asked: &'a BTreeSet<u64>,
     /// By node.
     pub answers: &'a BTreeMap<u64, Answer>,
+    /// The voters that each responding node's replica knows.
+    pub reported_voters: &'a BTreeMap<u64, Vec<BTreeSet<u64>>>,
     /// Nodes that did not answer yet need not be waited for.
     pub waited: bool,
     /// The replica is from a stale volume, whatever is remembered of it.
@@ -75,7 +77,8 @@ impl Evidence<'_> {
                 .asked
                 .iter()
                 .all(|node| self.answers.contains_key(node));
-            let enough = all || self.waited && self.is_majority_heard();
+            let is_heard = self.is_majority_heard() || self.is_later_majority_heard();
+            let enough = all || self.waited && is_heard;
             return if enough {
                 Decision::Current
             } else {
@@ -169,6 +172,22 @@ impl Evidence<'_> {
         }
     }
 
+    /// Whether the responses complete a majority of the voters that a replica with a longer log knows. The voters that
+    /// were replaced while this replica was away may never respond again.
+    fn is_later_majority_heard(&self) -> bool {
+        let others = self.others().map(|other| other.replica);
+        let heard: BTreeSet<u64> = others.chain([self.replica]).collect();
+        let is_majority = |set: &BTreeSet<u64>| 2 * set.intersection(&heard).count() > set.len();
+        self.reported_voters.iter().any(|(node, sets)| {
+            let is_ahead = matches!(
+                self.answers.get(node),
+                Some(Answer::Known { hosted: Some(other), .. })
+                    if other.standing == Standing::Current && other.end.last > self.here.last
+            );
+            is_ahead && !sets.is_empty() && sets.iter().all(is_majority)
+        })
+    }
+
     /// Whether the others of a set that take part are a majority of it.
     fn is_majority_whole(&self, set: &BTreeSet<u64>) -> bool {
         let whole = |replica: &&u64| match self.answer_of(**replica) {
@@ -238,6 +257,7 @@ mod tests {
             asked: &BTreeSet::from([20, 30]),
             answers: &answers.iter().copied().collect(),
             waited,
+            reported_voters: &BTreeMap::new(),
             is_stale: false,
         }
         .decide()
@@ -258,6 +278,56 @@ mod tests {
         assert_eq!(decide(at(3, 90), &one, false), Decision::Wait);
         assert_eq!(decide(at(3, 90), &one, true), Decision::Current);
         assert_eq!(decide(at(3, 90), &[], true), Decision::Wait);
+    }
+
+    #[test]
+    fn a_majority_of_later_voters_is_enough() {
+        let with_new_replica = |remembered, end, standing, voters: &[&[u64]]| {
+            let sets = voters.iter().map(|set| set.iter().copied().collect());
+            Evidence {
+                replica: 1,
+                here: at(3, 90),
+                voters: &[BTreeSet::from([1, 2, 3])],
+                nodes: &BTreeMap::from([(1, 10), (2, 20), (3, 30)]),
+                asked: &BTreeSet::from([20, 30]),
+                answers: &BTreeMap::from([(40, says(remembered, 4, end, standing))]),
+                reported_voters: &BTreeMap::from([(40, sets.collect())]),
+                waited: true,
+                is_stale: false,
+            }
+            .decide()
+        };
+        let (nothing, ahead, current) = (Progress::default(), at(3, 99), Standing::Current);
+        let moved: &[&[u64]] = &[&[1, 2, 4]];
+        assert_eq!(
+            with_new_replica(nothing, ahead, current, moved),
+            Decision::Current
+        );
+        for (case, decision) in [
+            (
+                "a learner",
+                with_new_replica(nothing, ahead, current, &[&[1, 2, 3]]),
+            ),
+            (
+                "joint",
+                with_new_replica(nothing, ahead, current, &[&[1, 2, 3], &[1, 2, 4]]),
+            ),
+            (
+                "an earlier release",
+                with_new_replica(nothing, ahead, current, &[]),
+            ),
+            (
+                "not ahead",
+                with_new_replica(nothing, at(3, 90), current, moved),
+            ),
+            (
+                "unconfirmed",
+                with_new_replica(nothing, ahead, Standing::Checking, moved),
+            ),
+            ("stale", with_new_replica(at(3, 91), ahead, current, moved)),
+        ] {
+            assert_eq!(decision, Decision::Wait, "{case}");
+        }
     }
 
     #[test]
@@ -339,6 +409,7 @@ mod tests {
                 asked: &BTreeSet::from([20, 30]),
                 answers: &answers.iter().copied().collect(),
                 waited,
+                reported_voters: &BTreeMap::new(),
                 is_stale: false,
             }
             .decide()
@@ -369,6 +440,7 @@ mod tests {
                 asked: &BTreeSet::from([20, 30, 40, 50]),
                 answers,
                 waited: true,
+                reported_voters: &BTreeMap::new(),
                 is_stale: false,
             }
             .decide()

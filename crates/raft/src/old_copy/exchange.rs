@@ -1,5 +1,6 @@
 //! Both ends of the `Progress` call, by which nodes report their replicas and query what is remembered of them.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hikyaku_proto::node as wire;
@@ -11,6 +12,7 @@ use super::decision::{Answer, OtherReplica};
 use super::divergence;
 use super::progress::Progress;
 use super::remembered::{Mark, RememberedReplicas};
+use super::voters::Voters;
 use crate::consensus::codec;
 use crate::consensus::history::{Comparison, History};
 use crate::group::GroupCore;
@@ -65,9 +67,22 @@ pub fn answer(
             leads_without: core.leads_without(told.replica),
             follows_leader: core.leader_contact.is_within(core.silence_max),
             history: is_query.then(|| core.machine.history().to_wire()),
+            voters: if is_query {
+                voters_to_wire(&core)
+            } else {
+                Vec::new()
+            },
         }));
     }
     answer
+}
+
+fn voters_to_wire(core: &GroupCore) -> Vec<wire::VoterSet> {
+    let sets = Voters::of(core).sets.into_iter();
+    sets.map(|set| wire::VoterSet {
+        replicas: set.into_iter().collect(),
+    })
+    .collect()
 }
 
 /// What a replica confirmed to the leader here; nothing when there is none.
@@ -107,6 +122,17 @@ pub fn answer_for(core: &GroupCore, response: &wire::ProgressResponse) -> Answer
         remembered: remembered.map(Progress::from_wire).unwrap_or_default(),
         hosted,
     }
+}
+
+/// The voters that the responding node's replica of a group knows; none from an earlier release.
+pub fn voters_in(response: &wire::ProgressResponse, group: u64) -> Vec<BTreeSet<u64>> {
+    let hosted = response.hosted.iter().filter(|hosted| {
+        let progress = hosted.progress.as_ref();
+        progress.is_some_and(|progress| progress.group == group)
+    });
+    let sets = hosted.flat_map(|hosted| &hosted.voters);
+    sets.map(|set| set.replicas.iter().copied().collect())
+        .collect()
 }
 
 /// Calls a node; `None` if it does not respond.

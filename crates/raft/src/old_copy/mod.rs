@@ -17,7 +17,8 @@
 //!
 //! **When a replica is opened** it takes part in nothing ([`participation`]) until the nodes of the other voters
 //! have said what they remember of it: all of them, or after [`ANSWER_TIMEOUT`] so many that they make a
-//! majority with it, which it needs in any case to be of use. Nodes of the first release remember nothing
+//! majority with it, which it needs in any case to be of use. If the voters have changed meanwhile, a majority of the
+//! new ones is enough. Nodes of the first release remember nothing
 //! and answer so at once. A node without any peers does not ask.
 //!
 //! **A replica that is old** while the group has a majority without it is given up like one whose records are
@@ -72,7 +73,7 @@ use crate::tick::until_tick;
 use crate::transport::clocks::Clocks;
 use crate::transport::peers::Peers;
 use decision::{Answer, Decision, Evidence};
-use exchange::{Answered, answer_for, send};
+use exchange::{Answered, answer_for, send, voters_in};
 use participation::CopyStatus;
 use progress::Progress;
 use remembered::{Mark, ProgressByGroup, RememberedReplicas, ReplicaKey};
@@ -128,6 +129,7 @@ struct Inquiry {
     /// The nodes that have responded, or failed to.
     called: BTreeSet<u64>,
     answers: BTreeMap<u64, Answer>,
+    reported_voters: BTreeMap<u64, Vec<BTreeSet<u64>>>,
 }
 
 /// A request to one node, and what came of it.
@@ -321,7 +323,11 @@ impl Checker {
             let answer = match &call.answer {
                 None => continue,
                 Some(Answered::Unaware) => Answer::Unaware,
-                Some(Answered::Known(response)) => answer_for(&core, response),
+                Some(Answered::Known(response)) => {
+                    let voters = voters_in(response, core.id);
+                    inquiry.reported_voters.insert(call.node, voters);
+                    answer_for(&core, response)
+                }
             };
             inquiry.answers.insert(call.node, answer);
         }
@@ -376,6 +382,7 @@ impl Checker {
                 since: Instant::now(),
                 called: BTreeSet::new(),
                 answers: BTreeMap::new(),
+                reported_voters: BTreeMap::new(),
             });
         }
         // Concurrently, so that their votes share a flush.
@@ -412,6 +419,7 @@ impl Checker {
             nodes: &group.nodes,
             asked: &group.asked(core, &self.peers),
             answers: &inquiry.answers,
+            reported_voters: &inquiry.reported_voters,
             waited: inquiry.since.elapsed() >= self.peers.highest_latency().extend(ANSWER_TIMEOUT),
             is_stale: self.remembered.has_mark(Mark::Stale, key(core)),
         };
