@@ -137,8 +137,10 @@ impl Evidence<'_> {
         let has_leader = self
             .others()
             .any(|it| it.leads_without || it.follows_leader);
-        let mut voters = self.voters.iter().flatten();
-        !has_leader && voters.clone().any(is_missing) && voters.any(|it| *it == self.replica)
+        // A learner may have become a voter since.
+        let mut sets = self.reported_voters.values().flatten().chain(self.voters);
+        let votes = sets.any(|set| set.contains(&self.replica));
+        !has_leader && votes && self.voters.iter().flatten().any(is_missing)
     }
 
     fn others(&self) -> impl Iterator<Item = OtherReplica> {
@@ -328,6 +330,27 @@ mod tests {
         ] {
             assert_eq!(decision, Decision::Wait, "{case}");
         }
+    }
+
+    #[test]
+    fn a_learner_that_was_promoted_meanwhile_is_unverified_without_all_voters() {
+        let responder = says(Progress::default(), 1, at(3, 99), Standing::Current);
+        let is_unverified = |reported: [u64; 3]| {
+            Evidence {
+                replica: 4,
+                here: at(3, 90),
+                voters: &[BTreeSet::from([1, 2, 3])],
+                nodes: &BTreeMap::from([(1, 10), (2, 20), (3, 30), (4, 40)]),
+                asked: &BTreeSet::from([10, 20, 30]),
+                answers: &BTreeMap::from([(10, responder)]),
+                reported_voters: &BTreeMap::from([(10, vec![reported.into()])]),
+                waited: true,
+                is_stale: false,
+            }
+            .is_unverified()
+        };
+        assert!(is_unverified([1, 2, 4]));
+        assert!(!is_unverified([1, 2, 3]));
     }
 
     #[test]
