@@ -1,14 +1,14 @@
 //! Runs workloads side by side on one cluster, which loses a leader once all of them are ready for it.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::future::{LocalBoxFuture, join_all};
-use hikyaku_cluster::Node;
-use hikyaku_metadata::{GroupKey, TenantId};
+use hikyaku_cluster::{ControlError, Node};
+use hikyaku_metadata::{GroupKey, Limit, SettingsPatch, TenantId, UpdateTenant};
 use hikyaku_queue::PartitionId;
 use hikyaku_records::Records;
 use rand::rngs::StdRng;
@@ -88,6 +88,7 @@ pub fn run(seed: u64, workloads: &'static [Workload]) -> Outcome {
         };
         Some(tokio::task::spawn_local(async move {
             join_all(workloads.iter().map(|workload| workload(&fixture))).await;
+            fixture.lift_storage_limits().await;
         }))
     });
     cluster.wait("preparation", EVENTUALLY, |_| {
@@ -146,6 +147,26 @@ impl Fixture {
 
     pub fn random_below(&self, bound: usize) -> usize {
         self.rng.borrow_mut().random_range(0..bound)
+    }
+
+    /// A new leader repeats deliveries whose end was not recorded, and they wait for room before they are dropped as
+    /// duplicates. The final checks expect empty outboxes.
+    async fn lift_storage_limits(&self) {
+        for tenant in access_keys::tenants().take(self.tenants.get()) {
+            let patch = SettingsPatch {
+                limits: BTreeMap::from([(Limit::StoredBytes, None)]),
+                ..SettingsPatch::default()
+            };
+            let update = UpdateTenant { tenant, patch };
+            eventually("a limit cannot be lifted", async || {
+                match self.node.update_tenant(update.clone()).await {
+                    // A workload may have deleted its tenant.
+                    Ok(()) | Err(ControlError::Refused(_)) => Ok(()),
+                    Err(error) => Err(error.into()),
+                }
+            })
+            .await;
+        }
     }
 
     pub fn unused_tenant(&self) -> TenantId {
