@@ -5,7 +5,7 @@
 //! every replica of a group must have the same state.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::io;
 use std::sync::Arc;
@@ -149,6 +149,8 @@ struct Place {
     before_loss: Option<SimDisk>,
     /// Each end of a process or of a network partition.
     gone: Vec<Mark>,
+    /// The faults that the output and the history know of.
+    recorded_faults: BTreeSet<Fault>,
 }
 
 /// One run and what the clients saw of it.
@@ -278,6 +280,10 @@ pub fn under_faults(
     compared += replicas::compare(&place.all());
     for (fault, times) in faults.fired() {
         println!("{FIRED}{fault:?} {times}");
+        assert!(
+            *times == 0 || place.recorded_faults.contains(fault),
+            "{fault:?} was injected without a record, so the checker cannot allow for it"
+        );
     }
     println!("{FIRED}ReplicasCompared {compared}");
     if !topology.encrypts {
@@ -327,6 +333,7 @@ impl Place {
             has_skewed_clock: false,
             before_loss: None,
             gone: Vec::new(),
+            recorded_faults: BTreeSet::new(),
         }
     }
 
@@ -360,6 +367,9 @@ impl Place {
         let machine = Arc::clone(&self.machines[server]);
         let disk = machine.disk();
         println!("fault {now:?} {server} {change:?}");
+        if let Change::Begins(fault) = change {
+            self.recorded_faults.insert(fault);
+        }
         if let Change::Ends(Fault::Cut | Fault::Hold | Fault::OneWay | Fault::PartialConnectivity) =
             change
         {

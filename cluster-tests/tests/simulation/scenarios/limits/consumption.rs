@@ -1,4 +1,4 @@
-//! A tenant that consumes its messages gets below its limit again. Each workload ends with a send of the whole limit.
+//! A tenant that consumes its messages gets below its limit again. Each workload that consumes ends with a send of the whole limit.
 
 use futures_util::future::join;
 use tokio::time::sleep;
@@ -14,6 +14,7 @@ const WORKLOADS: &[Workload] = &[
     |fixture| Box::pin(subscribe_to_a_larger_tenant(fixture)),
     |fixture| Box::pin(replay_a_full_history(fixture)),
     |fixture| Box::pin(dead_letter_to_a_full_tenant(fixture)),
+    |fixture| Box::pin(leave_a_delivery_waiting(fixture)),
 ];
 
 /// Enough new topics for one to be placed on each partition.
@@ -130,6 +131,21 @@ async fn dead_letter_to_a_full_tenant(fixture: &Fixture) {
     publisher
         .expect_room(Target::Queue(QUEUE), LIMIT_BYTES)
         .await;
+}
+
+/// A full subscriber consumes nothing. The final check for empty outboxes passes only if lifting its limit releases the delivery.
+async fn leave_a_delivery_waiting(fixture: &Fixture) {
+    let publisher = Tenant::create(fixture, "waiting", LIMIT_BYTES).await;
+    let subscriber = Tenant::create(fixture, "idle", LIMIT_BYTES).await;
+    subscriber.subscribe(&publisher, TOPIC).await;
+    subscriber
+        .expect_room(Target::Queue(QUEUE), LIMIT_BYTES)
+        .await;
+    sleep(QUOTA_REFRESH).await;
+    publisher
+        .expect_room(Target::Topic(TOPIC), MESSAGE_BYTES)
+        .await;
+    fixture.start_failover().await;
 }
 
 /// Creates a topic on the partition of another tenant's [`TOPIC`], and returns its name.
