@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use hikyaku_admin_api::{Declaration, Role};
-use hikyaku_records::{AuditActor, AuditRecord, AuditRule, AuditTrail, Records};
+use hikyaku_records::{AuditActor, AuditError, AuditRecord, AuditRule, AuditTrail, Records};
 use tonic::Status;
 
 use crate::caller::{Caller, Credential};
@@ -97,7 +97,10 @@ impl AuditEvent {
             return Ok(());
         };
         let begun = trail.begin(rule).await;
-        begun.map_err(|error| Status::unavailable(error.to_string()))
+        begun.map_err(|error| match error {
+            AuditError::Unavailable => Status::unavailable(error.to_string()),
+            AuditError::OverQuota => Status::resource_exhausted(error.to_string()),
+        })
     }
 
     /// Gives the audit log the outcome ahead of the response, for an operation that shuts down the node.

@@ -1,9 +1,9 @@
 //! Audits the requests of all services: an intent before an action runs, and then its outcome. A service only describes them.
 
-use hikyaku_aws::error::AwsError;
+use hikyaku_aws::error::{AwsError, CommonCode};
 use hikyaku_aws::protocol::ServiceError;
 use hikyaku_queue::QueueId;
-use hikyaku_records::{AUDIT_OK, AuditActor, AuditRecord, AuditRule, AuditTrail};
+use hikyaku_records::{AUDIT_OK, AuditActor, AuditError, AuditRecord, AuditRule, AuditTrail};
 
 use crate::context::RequestContext;
 use crate::service::{ContextOf, Service};
@@ -70,14 +70,23 @@ pub(crate) async fn run<'a, S: Audited>(
         Recording::UnlessKept(queue) => Some(queue),
     };
     let mut trail = described::<S>(&request, call);
-    let result = if existing.is_some() || trail.begin(rule).await.is_ok() {
-        S::run(request, call).await
-    } else {
-        tracing::info!(
-            action = S::label(call.action),
-            "request rejected, because the audit log is unavailable"
-        );
-        Err(AwsError::service_unavailable().into())
+    let begun = match existing {
+        Some(_) => Ok(()),
+        None => trail.begin(rule).await,
+    };
+    let result = match begun {
+        Ok(()) => S::run(request, call).await,
+        Err(AuditError::Unavailable) => {
+            tracing::info!(
+                action = S::label(call.action),
+                "request rejected, because the audit log is unavailable"
+            );
+            Err(AwsError::service_unavailable().into())
+        }
+        Err(error @ AuditError::OverQuota) => {
+            let message = format!("The request was throttled: {error}.");
+            Err(AwsError::new(CommonCode::Throttling, message).into())
+        }
     };
     let is_kept = existing.is_some_and(|queue| call.node.catalogue().get(queue).is_some());
     if result.is_err() || !is_kept {

@@ -81,7 +81,8 @@ async fn first_request(
     key: Option<IdempotencyKey>,
     error: Status,
 ) -> Result<FirstRequest, Status> {
-    let Some(key) = key.filter(|_| error.code() != Code::Unavailable) else {
+    let may_be_unrecorded = matches!(error.code(), Code::Unavailable | Code::ResourceExhausted);
+    let Some(key) = key.filter(|_| !may_be_unrecorded) else {
         return Err(error);
     };
     let first = FirstRequest::find(call, key).await?.ok_or(error)?;

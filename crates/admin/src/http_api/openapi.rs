@@ -31,7 +31,7 @@ const ERRORS: [(&str, &str); 8] = [
     ),
     ("409", "The request conflicts with the current state."),
     ("412", "`If-Match` or `If-None-Match` does not hold."),
-    ("429", "A tenant's rate limit is exceeded."),
+    ("429", "A tenant's rate limit or audit quota is exceeded."),
     (
         "503",
         "The cluster is unavailable. A change may still take effect.",

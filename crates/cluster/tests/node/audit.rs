@@ -1,18 +1,19 @@
-//! The audit log: intents and outcomes, paging, floods of rejections, and an unavailable journal.
+//! The audit log: intents and outcomes, paging, floods of rejections and of changes, and an unavailable journal.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hikyaku_metadata::{Limit, SetPlan, UNLIMITED};
 use hikyaku_records::{
-    AUDIT_OK, AuditActor, AuditQuery, AuditRecord, AuditRule, AuditTrail, AuditUnavailable, Records,
+    AUDIT_OK, AuditActor, AuditError, AuditQuery, AuditRecord, AuditRule, AuditTrail, Records,
 };
-use hikyaku_storage::SimDisk;
+use hikyaku_storage::{LogConfig, SimDisk};
 use hikyaku_test_node::{NodeBuilder, Wires};
 use tokio::time::Instant;
 
 use super::journals::finalized;
-use super::support::{cluster, disks, records, start};
+use super::support::{cluster, disks, records, start, start_ready};
 use hikyaku_test_support::wait::until;
 
 fn trail(log: &Arc<Records>, tenant: &str, action: &str) -> AuditTrail {
@@ -90,6 +91,64 @@ async fn a_flood_of_rejections_hides_no_change_and_no_other_tenant() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_flood_of_changes_ends_at_its_quota_and_leaves_the_other_quotas() {
+    const FLOODING: &str = "000000000000";
+    const DETAIL_BYTES: usize = 8_000;
+    const AT_ONCE: usize = 100;
+    let mut builder = NodeBuilder::standalone(&Arc::new(SimDisk::new(1)));
+    builder.log = LogConfig {
+        segment_bytes: 8 << 20,
+        max_entry_bytes: 2 << 20,
+        max_batch_bytes: 2 << 20,
+        purge_budget_bytes: 64 << 20,
+        ..builder.log
+    };
+    let node = start_ready(builder).await;
+    finalized(&node).await;
+    let log = records(&node);
+    let set_limit = async |bytes| {
+        let plan = SetPlan {
+            name: "default".to_owned(),
+            limits: Some([(Limit::StoredBytes, bytes)].into_iter().collect()),
+        };
+        node.set_plan(plan).await.expect("set");
+    };
+    let detail = "x".repeat(DETAIL_BYTES);
+    let request = async |tenant, rule| {
+        let mut trail = trail(&log, tenant, "change");
+        trail.record.set_detail("policy", &detail);
+        trail.begin(rule).await?;
+        // A client that disconnects pays for its intent.
+        Ok::<(), AuditError>(())
+    };
+    set_limit(1 << 20).await;
+
+    let mut admitted_bytes = 0;
+    for _ in 0..200 {
+        let batch = (0..AT_ONCE).map(|_| request(FLOODING, AuditRule::Buffered));
+        admitted_bytes += join_all(batch).await.iter().flatten().count() * DETAIL_BYTES;
+    }
+    let admitted_mib = admitted_bytes >> 20;
+    assert!((120..=129).contains(&admitted_mib), "{admitted_mib}");
+    let throttled = request(FLOODING, AuditRule::Buffered).await;
+    assert_eq!(throttled, Err(AuditError::OverQuota));
+
+    for (tenant, rule) in [
+        (FLOODING, AuditRule::Stored),
+        (FLOODING, AuditRule::Always),
+        ("000000000001", AuditRule::Buffered),
+    ] {
+        assert_eq!(request(tenant, rule).await, Ok(()));
+    }
+    assert_eq!(log.audit_stats().dropped_rate_limit, 0);
+    for raised in [2 << 20, UNLIMITED] {
+        set_limit(raised).await;
+        assert_eq!(request(FLOODING, AuditRule::Buffered).await, Ok(()));
+    }
+    node.stop().await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn without_a_quorum_only_requests_that_grant_access_are_rejected() {
     let (wires, disks) = (Wires::default(), disks());
     let nodes = cluster(&wires, &disks).await;
@@ -102,7 +161,7 @@ async fn without_a_quorum_only_requests_that_grant_access_are_rejected() {
 
     let mut grant = trail(log, "a", "grant");
     let begun = grant.begin(AuditRule::Stored).await;
-    assert_eq!(begun, Err(AuditUnavailable));
+    assert_eq!(begun, Err(AuditError::Unavailable));
     grant.finish("Unavailable").await;
     let began = Instant::now();
     run(log, "a", "during", AUDIT_OK).await;

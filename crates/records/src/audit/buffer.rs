@@ -8,8 +8,8 @@ use bytes::Bytes;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use super::rate_limits::RateLimits;
 use super::record::{AuditActor, encode_entry};
-use super::rejections::RejectionRates;
 
 /// The most bytes in the buffer.
 const BYTES_MAX: usize = 32 << 20;
@@ -29,7 +29,7 @@ pub(super) const STALLED_AFTER: Duration = Duration::from_secs(2);
 /// The least time between two warnings of dropped records, which come in floods.
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
 
-/// Whose share of the buffer and of the rate of rejections a record takes.
+/// Whose share of the buffer and whose rate limits a record uses.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Account {
     /// All keys and tokens of the tenant with this id.
@@ -53,7 +53,7 @@ pub struct AuditStats {
     pub delayed: u64,
     /// Records that were dropped because the buffer was full.
     pub dropped_buffer_full: u64,
-    /// Records of rejected requests that were dropped by the rate limit.
+    /// Records that were dropped by their caller's rate limit or quota.
     pub dropped_rate_limit: u64,
 }
 
@@ -74,8 +74,7 @@ pub(super) struct State {
     bytes_by_account: BTreeMap<Account, usize>,
     /// Since when the writer has tried to append without success.
     appending_since: Option<Instant>,
-    /// By account, and by whether the request got as far as its intent.
-    pub(super) rejections: RejectionRates<(Account, bool)>,
+    pub(super) limits: RateLimits,
     pub(super) stats: AuditStats,
     /// When the log last reported a dropped record.
     warned_at: Option<Instant>,

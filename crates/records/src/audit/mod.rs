@@ -4,8 +4,8 @@
 //! wait in the node's `buffer`, from which the `writer` appends them in batches. The `reader` merges them by id.
 
 pub(crate) mod buffer;
+mod rate_limits;
 pub(crate) mod reader;
 pub(crate) mod record;
-mod rejections;
 pub(crate) mod trail;
 pub(crate) mod writer;

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use hikyaku_metadata::{Limit, TenantId};
 use tokio::time::Instant;
 
 use super::buffer::{Account, Ticket};
+use super::rate_limits::{Bucket, Quota, RecordKind};
 use super::record::{AUDIT_OK, AuditRecord};
 use crate::Records;
 
@@ -22,8 +24,8 @@ const UNCERTAIN: [&str; 6] = [
     "Unavailable",
 ];
 
-/// What a request needs in order to run while the journal is unavailable.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// What a request needs in order to run while the journal is unavailable or its caller's quota is exhausted.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum AuditRule {
     /// Its intent is stored. For requests that grant access.
     Stored,
@@ -35,8 +37,16 @@ pub enum AuditRule {
 
 /// The request must not run, because its intent could not be recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("the audit log is unavailable, so the request was not run")]
-pub struct AuditUnavailable;
+pub enum AuditError {
+    /// The journal is unavailable.
+    #[error("the audit log is unavailable, so the request was not run")]
+    Unavailable,
+    /// The caller has exhausted its quota of records.
+    #[error(
+        "the tenant's audit records exceed their quota, which grows with its limit (stored_bytes); make fewer changes"
+    )]
+    OverQuota,
+}
 
 /// The record of a request in progress. If it is dropped unfinished, the outcome stays unknown.
 pub struct AuditTrail {
@@ -44,6 +54,10 @@ pub struct AuditTrail {
     pub record: AuditRecord,
     records: Arc<Records>,
     stage: Stage,
+    /// Which quota it uses.
+    kind: RecordKind,
+    /// The size of its intent. It is charged at the end, because the outcome selects the quota.
+    intent_bytes: usize,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -72,28 +86,47 @@ impl AuditTrail {
             record,
             records: Arc::clone(records),
             stage: Stage::Checking,
+            kind: RecordKind::Notice,
+            intent_bytes: 0,
         }
     }
 
     /// Records the intent. The request may act once this has succeeded. A second call does nothing.
-    pub async fn begin(&mut self, rule: AuditRule) -> Result<(), AuditUnavailable> {
+    pub async fn begin(&mut self, rule: AuditRule) -> Result<(), AuditError> {
         if self.stage != Stage::Checking {
             return Ok(());
         }
-        let (buffer, key) = (&self.records.audit_buffer, (self.account(), true));
-        // The intents of a caller whose requests keep being rejected would bypass the rate limit.
-        if rule != AuditRule::Stored && buffer.lock().rejections.is_exhausted(&key, Instant::now())
+        if let Some(quota) = self.exhausted_quota(RecordKind::Change(rule)) {
+            // Otherwise one subscriber could block the confirmation links of all others.
+            if rule == AuditRule::Always || quota.account == Account::Anonymous {
+                self.count_limited();
+                self.stage = Stage::Finished;
+                return Ok(());
+            }
+            let rejections = self.records.node.limit_rejections();
+            rejections.count(quota.tenant, Limit::StoredBytes);
+            return Err(AuditError::OverQuota);
+        }
+        self.kind = RecordKind::Change(rule);
+        // The intents of a caller whose requests keep being rejected would bypass the limits on those.
+        let rejection = RecordKind::Rejection { has_begun: true };
+        if rule != AuditRule::Stored
+            && (self.is_exhausted(&self.rejections(true))
+                || self.exhausted_quota(rejection).is_some())
         {
             self.stage = Stage::Unrecorded;
             return Ok(());
         }
-        let Some(ticket) = buffer.add(&key.0, self.record.encode(), None) else {
+        let (buffer, intent) = (&self.records.audit_buffer, self.record.encode());
+        let intent_bytes = intent.len();
+        let Some(ticket) = buffer.add(&self.account(), intent, None) else {
             if rule != AuditRule::Always && self.records.has_audit_log() {
-                return Err(AuditUnavailable);
+                return Err(AuditError::Unavailable);
             }
             self.stage = Stage::Unrecorded;
             return Ok(());
         };
+        self.intent_bytes = intent_bytes;
         self.stage = Stage::Buffered(ticket);
         if !self.records.has_audit_log() {
             return Ok(());
@@ -105,7 +138,7 @@ impl AuditTrail {
         if buffer.wait_stored(ticket, limit).await {
             self.stage = Stage::Stored;
         } else if rule == AuditRule::Stored {
-            return Err(AuditUnavailable);
+            return Err(AuditError::Unavailable);
         } else {
             buffer.lock().stats.delayed += 1;
         }
@@ -138,17 +171,17 @@ impl AuditTrail {
         let has_begun = stage != Stage::Checking;
         let is_rejected = outcome != AUDIT_OK && !(has_begun && UNCERTAIN.contains(&outcome));
         if is_rejected {
-            let (key, now) = ((self.account(), has_begun), Instant::now());
-            let bytes = self.record.encode().len();
-            let mut state = self.records.audit_buffer.lock();
             // An intent that was recorded always gets its outcome.
-            let has_intent = matches!(stage, Stage::Buffered(_) | Stage::Stored);
-            if !has_intent && state.rejections.is_exhausted(&key, now) {
-                state.stats.dropped_rate_limit += 1;
-                state.warn_of_drop("rate_limit", now);
+            let bucket = self.rejections(has_begun);
+            if self.intent_bytes == 0 && self.is_exhausted(&bucket) {
+                self.count_limited();
                 return None;
             }
-            state.rejections.charge(key, bytes, now);
+            self.charge(bucket, self.record.encode().len());
+            // No limit on rejections suppresses the intents of that rule, so its own quota has to.
+            if self.kind != RecordKind::Change(AuditRule::Stored) {
+                self.kind = RecordKind::Rejection { has_begun };
+            }
         }
         match stage {
             Stage::Buffered(intent) => self.add(Some(intent)),
@@ -157,14 +190,74 @@ impl AuditTrail {
     }
 
     fn add(&self, replaced: Option<Ticket>) -> Option<Ticket> {
-        let buffer = &self.records.audit_buffer;
-        let ticket = buffer.add(&self.account(), self.record.encode(), replaced);
+        let is_optional = !matches!(self.kind, RecordKind::Change(_)) && self.intent_bytes == 0;
+        if is_optional && self.exhausted_quota(self.kind).is_some() {
+            self.count_limited();
+            return None;
+        }
+        let (buffer, line) = (&self.records.audit_buffer, self.record.encode());
+        self.charge_quota(line.len());
+        let ticket = buffer.add(&self.account(), line, replaced);
         if ticket.is_none() && self.records.has_audit_log() {
             let mut state = buffer.lock();
             state.stats.dropped_buffer_full += 1;
             state.warn_of_drop("buffer_full", Instant::now());
         }
         ticket
+    }
+
+    fn count_limited(&self) {
+        let mut state = self.records.audit_buffer.lock();
+        state.stats.dropped_rate_limit += 1;
+        state.warn_of_drop("rate_limit", Instant::now());
+    }
+
+    fn rejections(&self, has_begun: bool) -> Bucket {
+        let account = self.account();
+        Bucket::Rejections { account, has_begun }
+    }
+
+    /// Operators have no quota, and neither do tenants without a storage limit.
+    fn quota(&self, kind: RecordKind) -> Option<Quota> {
+        let limited = |tenant: &str| {
+            let tenant = TenantId::parse(tenant).ok()?;
+            let limits = self.records.node.catalogue().limits_of(tenant);
+            Some((tenant, limits.get(Limit::StoredBytes)?))
+        };
+        let account = self.account();
+        let (tenant, stored_bytes_limit) = match (&account, kind) {
+            (Account::Tenant(tenant), _) => limited(tenant)?,
+            (Account::Anonymous, RecordKind::Rejection { .. }) => (TenantId::NONE, 0),
+            (Account::Anonymous, _) => limited(self.record.tenant.as_ref()?)?,
+            (Account::Operator(..), _) => return None,
+        };
+        Some(Quota {
+            account,
+            tenant,
+            stored_bytes_limit,
+            kind,
+        })
+    }
+
+    fn exhausted_quota(&self, kind: RecordKind) -> Option<Quota> {
+        let quota = self.quota(kind);
+        quota.filter(|quota| self.is_exhausted(&Bucket::Quota(quota.clone())))
+    }
+
+    fn charge_quota(&self, outcome_bytes: usize) {
+        if let Some(quota) = self.quota(self.kind) {
+            self.charge(Bucket::Quota(quota), self.intent_bytes + outcome_bytes);
+        }
+    }
+
+    fn is_exhausted(&self, bucket: &Bucket) -> bool {
+        let state = self.records.audit_buffer.lock();
+        state.limits.is_exhausted(bucket, Instant::now())
+    }
+
+    fn charge(&self, bucket: Bucket, bytes: usize) {
+        let mut state = self.records.audit_buffer.lock();
+        state.limits.charge(bucket, bytes, Instant::now());
     }
 
     fn account(&self) -> Account {
@@ -174,8 +267,12 @@ impl AuditTrail {
 
 impl Drop for AuditTrail {
     fn drop(&mut self) {
-        if self.stage == Stage::Unrecorded {
-            self.add(None);
+        match self.stage {
+            Stage::Unrecorded => {
+                self.add(None);
+            }
+            Stage::Buffered(_) | Stage::Stored => self.charge_quota(0),
+            Stage::Checking | Stage::Finished => {}
         }
     }
 }
