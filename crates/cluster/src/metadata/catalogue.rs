@@ -424,6 +424,12 @@ impl Catalogue {
         );
     }
 
+    /// Whether the copy lacks a queue although it has a later one. Queues that a rollback lost have no later one yet.
+    pub(crate) fn is_probably_deleted(&self, queue: QueueId) -> bool {
+        let highest = self.read().highest_queue();
+        self.is_confirmed() && queue < highest && self.get(queue).is_none()
+    }
+
     /// The highest queue id in the copy, or in what the metadata lost of it.
     pub fn highest_queue(&self) -> QueueId {
         let (state, lost) = (self.read(), self.lost());

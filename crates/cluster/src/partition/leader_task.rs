@@ -2,6 +2,7 @@
 
 mod admission;
 mod answers;
+mod deleted_queues;
 mod descriptor_pauses;
 mod entry_time;
 mod forced;
@@ -131,6 +132,8 @@ pub struct LeaderTask {
     receive_throttle: super::receive_throttle::ReceiveThrottle,
     /// When a group with a disk short of space gets its next entry.
     space_entry_at: Instant,
+    /// When the remains of deleted queues are next looked for.
+    sweep_at: Instant,
     /// Queues for which [`Self::advance_if_behind`] has a command under way. Housekeeping forgets those that failed.
     advancing: BTreeSet<QueueId>,
     turn_asks: turn_asks::TurnAsks,
@@ -218,6 +221,7 @@ impl LeaderTask {
             memory_report_at: None,
             receive_throttle: Default::default(),
             space_entry_at: Instant::now(),
+            sweep_at: Instant::now() + deleted_queues::SWEEP_INTERVAL,
             advancing: BTreeSet::new(),
             turn_asks: turn_asks::TurnAsks::default(),
             descriptor_pauses: BTreeMap::new(),
@@ -462,6 +466,7 @@ impl LeaderTask {
             self.report_busy_queues(since, now_ms);
             self.message_rates.close_period(since);
             self.report_outcomes();
+            self.sweep_deleted_queues(now);
             let (due, state_bytes) = self.group.with_machine(|machine| {
                 (machine.0.housekeeping_due(now_ms), machine.0.state_bytes())
             });

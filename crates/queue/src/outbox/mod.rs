@@ -136,6 +136,13 @@ impl Outboxes {
         self.topics.keys().copied()
     }
 
+    /// The queues with high-water marks or statistics that only their deletion removes. One may appear several times.
+    pub(crate) fn awaiting_deletion(&self) -> impl Iterator<Item = QueueId> {
+        let topics = self.topics.iter().filter(|(_, topic)| !topic.is_deleted);
+        let marks = self.marks.keys().map(|(queue, _)| *queue);
+        marks.chain(topics.map(|(queue, _)| *queue))
+    }
+
     /// Whether dead letters of subscriptions, rules or schedules were reported to a queue in this partition.
     pub fn has_taken_dead_letters(&self, queue: QueueId) -> bool {
         let statistics = self.topics.get(&queue);

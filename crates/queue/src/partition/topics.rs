@@ -25,6 +25,13 @@ impl Partition {
         &self.outboxes
     }
 
+    /// The queues that have high-water marks or statistics here, but neither a slice nor a tombstone.
+    pub fn queues_without_slice(&self) -> BTreeSet<QueueId> {
+        let queues = self.outboxes.awaiting_deletion();
+        let is_unknown = |queue: &QueueId| self.slice(*queue).is_none() && !self.is_gone(*queue);
+        queues.filter(is_unknown).collect()
+    }
+
     /// The `SequenceNumber` that a FIFO topic gave the message of an item.
     pub fn sequence_of(&self, item: &Item) -> u64 {
         item.sequence(self.epoch)

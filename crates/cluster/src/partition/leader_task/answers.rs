@@ -189,10 +189,11 @@ impl LeaderTask {
                 let now_ms = self.now_ms();
                 let own = |call: &Call| call.command.queue == queue;
                 let (own, others): (Vec<Call>, Vec<Call>) = calls.into_iter().partition(own);
+                let is_swept = own.is_empty() && self.view.catalogue.is_probably_deleted(queue);
                 for call in own {
                     call.answer(Reply::QueueGone, now_ms);
                 }
-                if !others.is_empty() {
+                if is_swept || !others.is_empty() {
                     self.enqueue_behind(Descriptor::of_a_gone_queue(queue), others);
                 }
             }

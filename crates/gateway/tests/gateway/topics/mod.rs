@@ -3,6 +3,7 @@
 pub mod access;
 mod archive;
 mod backlog;
+mod deleted_queues;
 mod fair_shares;
 pub mod fixture;
 mod flow_control;
