@@ -199,8 +199,10 @@ impl Node {
         self.give_up(lost).await?;
         // A group that fails must not keep the others from recovering.
         let mut outcome = Ok(());
+        // Only the first error is returned.
+        let log = |error: &RecoveryError| tracing::warn!(%error, "failed to recover a group");
         for (group, copy) in alone {
-            outcome = outcome.and(self.finish(group, copy, lost).await);
+            outcome = outcome.and(self.finish(group, copy, lost).await.inspect_err(log));
         }
         let work = stuck.into_iter().zip(places);
         let work = work.map(|((group, copy), place)| async move {
@@ -213,7 +215,7 @@ impl Node {
         });
         let mut work = futures_util::stream::iter(work).buffer_unordered(GROUPS_AT_ONCE);
         while let Some(done) = work.next().await {
-            outcome = outcome.and(done);
+            outcome = outcome.and(done.inspect_err(log));
         }
         outcome?;
         if let Some(rollback) = recovered.first_mut().and_then(|it| it.rollback.as_mut()) {
