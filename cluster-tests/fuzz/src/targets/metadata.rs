@@ -163,11 +163,17 @@ const LAST_INDEX: u64 = 7;
 /// Up to these, a state has room for what may still happen to it.
 const LATE_INDEX: u64 = 1 << 40;
 const LATE_T: u64 = 1 << 45;
+const LATE_COUNT: u64 = 1 << 61;
 
 /// What usually happens next to a cluster.
 fn go_on(metadata: &mut Metadata, index: u64) {
     let now = metadata.now();
-    if now > LATE_T || index > LATE_INDEX {
+    let versions = (1..metadata.next_queue().0.min(100))
+        .filter_map(|queue| metadata.descriptor(QueueId(queue)))
+        .flat_map(|descriptor| [descriptor.version, descriptor.purge_epoch]);
+    let counters = [metadata.revision(), metadata.next_queue().0];
+    let highest_count = versions.chain(counters).max();
+    if now > LATE_T || index > LATE_INDEX || highest_count > Some(LATE_COUNT) {
         return;
     }
     for (step, envelope) in (1..).zip(envelopes()) {
