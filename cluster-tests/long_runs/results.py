@@ -8,7 +8,7 @@ from pathlib import Path
 from typing import Any
 
 # With fewer seeds of the simulation, a path or a fault may be missing by chance.
-SEEDS_FOR_COVERAGE = 200
+SEEDS_FOR_COVERAGE = 500
 # A chaos report lists these among the faults.
 UPGRADE_STEPS = ("upgrade", "rollback", "finalize")
 

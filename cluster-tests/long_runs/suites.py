@@ -1,6 +1,7 @@
 """The parts that run another suite once."""
 
 import argparse
+import json
 import re
 import subprocess
 
@@ -34,4 +35,7 @@ def soak(options: argparse.Namespace) -> None:
     flags: Command = ["--seconds", str(options.soak_seconds), "--json", log.with_suffix(".json")]
     command: Command = [ROOT / "cluster-tests/soak/run", executable(options, "hikyaku"), *flags]
     passed, _ = run_logged(command, log, options.soak_seconds + options.hang_seconds)
-    record(log, passed, seed=options.seed, extent=f"{options.soak_seconds / 60:.0f} min")
+    extent = f"{options.soak_seconds / 60:.0f} min"
+    if passed and not json.loads(log.with_suffix(".json").read_text())["judged"]:
+        extent += ", too short to judge growth"
+    record(log, passed, seed=options.seed, extent=extent)

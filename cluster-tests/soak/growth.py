@@ -28,14 +28,14 @@ class Growth:
 
 
 def judge(samples: Sequence[float], seconds: float, noise: float, retained_per_hour: float = 0) -> Growth:
-    """From one quarter to the next, a series may rise by `noise` and by what is deliberately retained in that time."""
+    """A series may rise by what is deliberately retained. `noise` does not add up, so its two rises share it."""
     count = len(samples)
     if count < 4:
         raise ValueError(f"{count} samples cannot be divided into quarters")
     quarters = [sorted(samples[count * number // 4 : count * (number + 1) // 4]) for number in (1, 2, 3)]
     floors = [quarter[len(quarter) // 10] for quarter in quarters]
     peaks = [quarter[len(quarter) * 9 // 10] for quarter in quarters]
-    tolerance = noise + retained_per_hour * seconds / 4 / 3600
+    tolerance = noise / 2 + retained_per_hour * seconds / 4 / 3600
     rises = [(middle - first, last - middle) for first, middle, last in (floors, peaks)]
     sustained = [(earlier, later) for earlier, later in rises if min(earlier, later) > tolerance]
     if seconds < JUDGED_SECONDS_MIN:

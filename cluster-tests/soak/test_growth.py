@@ -30,6 +30,9 @@ class Verdicts(unittest.TestCase):
     def test_a_slow_leak_grows_even_under_a_larger_sawtooth(self) -> None:
         self.assertEqual(verdict(lambda second: second / 300 + second % 290 / 290 * 50), "GROWS")
 
+    def test_a_leak_below_the_noise_in_each_quarter_grows(self) -> None:
+        self.assertEqual(verdict(lambda second: second / 600), "GROWS")
+
     def test_rising_peaks_grow_although_the_floor_stays(self) -> None:
         self.assertEqual(verdict(lambda second: second / 300 if second % 100 < 30 else 0), "GROWS")
 

@@ -157,6 +157,17 @@ impl Faults {
     ) -> Self {
         let mut rng = StdRng::seed_from_u64(seed);
         let only = std::env::var(ONLY).ok();
+        let planned = plan
+            .faults
+            .iter()
+            .map(|frequency| format!("{:?}", frequency.fault));
+        let planned: Vec<String> = planned.collect();
+        for name in only.iter().flat_map(|only| only.split_terminator(',')) {
+            assert!(
+                planned.iter().any(|fault| fault == name),
+                "{ONLY} names {name:?}, but the faults of this case are {planned:?}"
+            );
+        }
         let happens = |fault: Fault| {
             let name = format!("{fault:?}");
             only.as_ref()
