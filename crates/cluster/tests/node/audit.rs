@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hikyaku_cluster::Node;
 use hikyaku_metadata::{Limit, SetPlan, UNLIMITED};
 use hikyaku_records::{
     AUDIT_OK, AuditActor, AuditError, AuditQuery, AuditRecord, AuditRule, AuditTrail, Records,
@@ -90,11 +91,11 @@ async fn a_flood_of_rejections_hides_no_change_and_no_other_tenant() {
     node.stop().await;
 }
 
-#[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_flood_of_changes_ends_at_its_quota_and_leaves_the_other_quotas() {
-    const FLOODING: &str = "000000000000";
-    const DETAIL_BYTES: usize = 8_000;
-    const AT_ONCE: usize = 100;
+const FLOODING: &str = "000000000000";
+const DETAIL_BYTES: usize = 8_000;
+
+/// A node with room for large entries, whose tenants have the smallest audit quotas.
+async fn limited_node() -> Arc<Node> {
     let mut builder = NodeBuilder::standalone(&Arc::new(SimDisk::new(1)));
     builder.log = LogConfig {
         segment_bytes: 8 << 20,
@@ -105,47 +106,84 @@ async fn a_flood_of_changes_ends_at_its_quota_and_leaves_the_other_quotas() {
     };
     let node = start_ready(builder).await;
     finalized(&node).await;
-    let log = records(&node);
-    let set_limit = async |bytes| {
-        let plan = SetPlan {
-            name: "default".to_owned(),
-            limits: Some([(Limit::StoredBytes, bytes)].into_iter().collect()),
-        };
-        node.set_plan(plan).await.expect("set");
-    };
-    let detail = "x".repeat(DETAIL_BYTES);
-    let request = async |tenant, rule| {
-        let mut trail = trail(&log, tenant, "change");
-        trail.record.set_detail("policy", &detail);
-        trail.begin(rule).await?;
-        // A client that disconnects pays for its intent.
-        Ok::<(), AuditError>(())
-    };
-    set_limit(1 << 20).await;
+    set_storage_limit(&node, 1 << 20).await;
+    node
+}
 
-    let mut admitted_bytes = 0;
-    for _ in 0..200 {
-        let batch = (0..AT_ONCE).map(|_| request(FLOODING, AuditRule::Buffered));
-        admitted_bytes += join_all(batch).await.iter().flatten().count() * DETAIL_BYTES;
+async fn set_storage_limit(node: &Node, bytes: u64) {
+    let plan = SetPlan {
+        name: "default".to_owned(),
+        limits: Some([(Limit::StoredBytes, bytes)].into_iter().collect()),
+    };
+    node.set_plan(plan).await.expect("set");
+}
+
+/// Begins a large change of [`FLOODING`]'s resources, whose client then disconnects. `None` is an unsigned caller.
+async fn begin_change(
+    log: &Arc<Records>,
+    caller: Option<&str>,
+    rule: AuditRule,
+) -> Result<(), AuditError> {
+    let mut trail = trail(log, FLOODING, "change");
+    trail.record.actor.tenant = caller.map(str::to_owned);
+    trail.record.set_detail("policy", "x".repeat(DETAIL_BYTES));
+    trail.begin(rule).await
+}
+
+/// Begins more changes than a quota holds, and returns how many were throttled and how many were not recorded.
+async fn flood(log: &Arc<Records>, caller: Option<&str>, rule: AuditRule) -> (usize, usize) {
+    const ROUNDS: usize = 200;
+    const AT_ONCE: usize = 100;
+    let mut throttled = 0;
+    for _ in 0..ROUNDS {
+        let results = join_all((0..AT_ONCE).map(|_| begin_change(log, caller, rule))).await;
+        let is_throttled = |result: &&_| **result == Err(AuditError::OverQuota);
+        throttled += results.iter().filter(is_throttled).count();
     }
-    let admitted_mib = admitted_bytes >> 20;
-    assert!((120..=129).contains(&admitted_mib), "{admitted_mib}");
-    let throttled = request(FLOODING, AuditRule::Buffered).await;
-    assert_eq!(throttled, Err(AuditError::OverQuota));
+    let dropped = log.audit_stats().dropped_rate_limit as usize;
+    let recorded_mib = ((ROUNDS * AT_ONCE - throttled - dropped) * DETAIL_BYTES) >> 20;
+    assert!((120..=129).contains(&recorded_mib), "{recorded_mib}");
+    (throttled, dropped)
+}
 
-    for (tenant, rule) in [
-        (FLOODING, AuditRule::Stored),
-        (FLOODING, AuditRule::Always),
-        ("000000000001", AuditRule::Buffered),
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_flood_of_changes_is_throttled_at_its_quota_and_leaves_the_other_quotas() {
+    let node = limited_node().await;
+    let log = records(&node);
+    let (_, dropped) = flood(&log, Some(FLOODING), AuditRule::Buffered).await;
+    assert_eq!(dropped, 0);
+    for (caller, rule) in [
+        (Some(FLOODING), AuditRule::Stored),
+        (Some(FLOODING), AuditRule::Always),
+        (Some("000000000001"), AuditRule::Buffered),
+        (None, AuditRule::Buffered),
     ] {
-        assert_eq!(request(tenant, rule).await, Ok(()));
+        assert_eq!(begin_change(&log, caller, rule).await, Ok(()));
     }
     assert_eq!(log.audit_stats().dropped_rate_limit, 0);
-    for raised in [2 << 20, UNLIMITED] {
-        set_limit(raised).await;
-        assert_eq!(request(FLOODING, AuditRule::Buffered).await, Ok(()));
+    for (limit, expected) in [
+        (1 << 20, Err(AuditError::OverQuota)),
+        (2 << 20, Ok(())),
+        (UNLIMITED, Ok(())),
+    ] {
+        set_storage_limit(&node, limit).await;
+        let begun = begin_change(&log, Some(FLOODING), AuditRule::Buffered).await;
+        assert_eq!(begun, expected);
     }
     node.stop().await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn beyond_their_quotas_deletions_and_unsigned_changes_run_without_a_record() {
+    for (caller, rule) in [
+        (Some(FLOODING), AuditRule::Always),
+        (None, AuditRule::Buffered),
+    ] {
+        let node = limited_node().await;
+        let (throttled, _) = flood(&records(&node), caller, rule).await;
+        assert_eq!(throttled, 0);
+        node.stop().await;
+    }
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
