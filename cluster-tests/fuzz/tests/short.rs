@@ -54,6 +54,21 @@ fn a_run_continues_from_the_saved_corpus() {
     assert_eq!(executions("0"), seeds + saved);
 }
 
+/// The target's own bound cannot show this, because it has to allow for lists whose items are all there.
+#[test]
+fn a_wrong_length_reserves_little_memory() {
+    let input = concat!(
+        env!("CARGO_MANIFEST_DIR"),
+        "/tests/regressions/queue_values/list-longer-than-its-items"
+    );
+    let output = fuzz(&["--replay", input, "queue_values"]);
+    let text = String::from_utf8_lossy(&output.stdout);
+    let mut numbers = text.split(' ').filter_map(|word| word.parse().ok());
+    let memory_bytes: u64 = numbers.next().expect("the report has the memory");
+    let input_bytes = fs::metadata(input).expect("the input exists").len();
+    assert!(memory_bytes < 64 * input_bytes, "{memory_bytes}");
+}
+
 /// `regressions` has a directory for each target.
 #[test]
 fn inputs_that_once_failed_pass() {

@@ -19,7 +19,6 @@ mod postgres;
 mod publications;
 mod queue;
 mod queue_options;
-mod queue_replies;
 mod queue_restore;
 mod queue_timers;
 mod queue_topics;
@@ -62,7 +61,6 @@ pub const TARGETS: &[Target] = &[
     queue::CHECKPOINTS,
     queue::ENTRIES,
     queue::VALUES,
-    queue_replies::REPLIES,
     metadata::CHECKPOINTS,
     metadata::ENTRIES,
     metadata::VALUES,

@@ -73,24 +73,29 @@ pub const ENTRIES: Target = Target {
     },
 };
 
-/// Commands and descriptors; the first byte says which.
+/// Commands, replies and descriptors; the first byte says which.
 pub const VALUES: Target = Target {
     name: "queue_values",
     seeds: values,
     words: &["g", "again"],
+    // An item of a list may take about 50 times its encoding. The judge holds two copies, which grow by doubling.
     memory: Bound {
         fixed: 8 << 10,
-        per_byte: 64,
+        per_byte: 320,
     },
     judge: || {
         Box::new(|input| {
             let Some((kind, bytes)) = input.split_first() else {
                 return Seen::refused("nothing");
             };
-            let read = match kind % 2 {
+            let read = match kind % 3 {
                 0 => Command::decode(bytes).map(|command| {
                     assert_eq!(Command::decode(&command.encode()).as_ref(), Ok(&command));
                     std::mem::size_of_val(&command) + command.message_count()
+                }),
+                1 => Reply::decode(bytes).map(|reply| {
+                    assert_eq!(Reply::decode(&reply.encode()).as_ref(), Ok(&reply));
+                    usize::from(bytes[1])
                 }),
                 _ => Descriptor::decode(bytes).map(|descriptor| {
                     let written = descriptor.encode();
@@ -99,7 +104,7 @@ pub const VALUES: Target = Target {
                 }),
             };
             match read {
-                Ok(size) => Seen::accepted((kind % 2, magnitude(size))),
+                Ok(size) => Seen::accepted((kind % 3, magnitude(size))),
                 Err(error) => Seen::refused(&error.to_string()),
             }
         })
@@ -147,7 +152,7 @@ fn assert_sound(partition: &Partition) -> Vec<u8> {
 }
 
 /// Later than all that happens in the states here, in ms since the epoch.
-pub(super) const NOW: u64 = 1_700_000_100_000;
+const NOW: u64 = 1_700_000_100_000;
 
 const PARTITION: PartitionId = PartitionId(3);
 const STANDARD: QueueId = QueueId(7);
@@ -336,7 +341,7 @@ fn with_topics() -> Partition {
 }
 
 /// The same with queues that have state of every option, and a running replay.
-pub(super) fn with_options() -> Partition {
+fn with_options() -> Partition {
     let mut partition = with_topics();
     let kinds = [(QueueKind::Standard, STANDARD), (by_group(), FIFO)];
     let mut commands = Vec::new();
@@ -421,7 +426,7 @@ fn topic_commands() -> Vec<Command> {
 }
 
 /// Entries of one operation each, and one of them all.
-pub(super) fn operations() -> Vec<Vec<Command>> {
+fn operations() -> Vec<Vec<Command>> {
     let one = |operation| vec![command(30, STANDARD, operation)];
     let fifo = |operation| vec![command(31, FIFO, operation)];
     let send = |group| Operation::Send {
@@ -560,12 +565,21 @@ fn values() -> Vec<Vec<u8>> {
     let tagged = |tag: u8| move |bytes: Vec<u8>| [vec![tag], bytes].concat();
     let commands = operations().into_iter().flatten();
     let commands = commands.map(|command| command.encode()).map(tagged(0));
+    let mut partition = with_options();
+    let index = partition.applied().index + 1;
+    let all = operations().pop().expect("there are some");
+    let outcomes = partition.apply_entry(index, &encode_head(NOW + 1_000, &all));
+    let outcomes = outcomes.expect("an entry that was written is applied");
+    let replies = outcomes.into_iter().map(|outcome| outcome.reply.encode());
     let descriptors = [
         descriptor(STANDARD, QueueKind::Standard),
         descriptor(FIFO, by_group()),
     ];
     let descriptors = descriptors
         .map(|descriptor| descriptor.encode())
-        .map(tagged(1));
-    commands.chain(descriptors).collect()
+        .map(tagged(2));
+    commands
+        .chain(replies.map(tagged(1)))
+        .chain(descriptors)
+        .collect()
 }
