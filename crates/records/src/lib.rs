@@ -20,7 +20,8 @@ use usage::history::History;
 pub use audit::buffer::AuditStats;
 pub use audit::reader::{AuditCursor, AuditPage, AuditQuery, AuditReadError};
 pub use audit::record::{AUDIT_OK, AuditActor, AuditRecord};
-pub use audit::trail::{AuditError, AuditRule, AuditTrail};
+pub use audit::rule::AuditRule;
+pub use audit::trail::{AuditError, AuditTrail};
 pub use journal::restore::{JournalSource, RestoredEntry};
 pub use journal::{
     InvalidJournalPosition, JOURNAL_APPEND_BODIES_MAX, JOURNAL_APPEND_BYTES_MAX, JournalEntry,

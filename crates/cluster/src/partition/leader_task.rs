@@ -59,6 +59,9 @@ const HOUSEKEEPING_INTERVAL: Duration = Duration::from_secs(1);
 /// How often a group gets an entry while one of its disks is short of space.
 const SPACE_ENTRY_INTERVAL: Duration = Duration::from_secs(5);
 
+/// How often the leader looks for the remains of deleted queues.
+const SWEEP_INTERVAL: Duration = Duration::from_mins(1);
+
 /// How long commands of the leader itself may be under way, in log time.
 const OWN_BUDGET_MS: u64 = 20_000;
 
@@ -221,7 +224,7 @@ impl LeaderTask {
             memory_report_at: None,
             receive_throttle: Default::default(),
             space_entry_at: Instant::now(),
-            sweep_at: Instant::now() + deleted_queues::SWEEP_INTERVAL,
+            sweep_at: Instant::now() + SWEEP_INTERVAL,
             advancing: BTreeSet::new(),
             turn_asks: turn_asks::TurnAsks::default(),
             descriptor_pauses: BTreeMap::new(),

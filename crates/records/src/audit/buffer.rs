@@ -8,8 +8,9 @@ use bytes::Bytes;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
+use super::account::Account;
 use super::rate_limits::RateLimits;
-use super::record::{AuditActor, encode_entry};
+use super::record::encode_entry;
 
 /// The most bytes in the buffer.
 const BYTES_MAX: usize = 32 << 20;
@@ -28,17 +29,6 @@ pub(super) const STALLED_AFTER: Duration = Duration::from_secs(2);
 
 /// The least time between two warnings of dropped records, which come in floods.
 const WARNING_INTERVAL: Duration = Duration::from_mins(1);
-
-/// Whose share of the buffer and whose rate limits a record uses.
-#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Account {
-    /// All keys and tokens of the tenant with this id.
-    Tenant(String),
-    /// Unsigned SQS requests.
-    Anonymous,
-    /// A token, by its name and role.
-    Operator(Option<String>, String),
-}
 
 /// Identifies a record in the buffer. Records are stored in this order.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -84,16 +74,6 @@ struct Pending {
     account: Account,
     line: Bytes,
     added_at: Instant,
-}
-
-impl Account {
-    pub(super) fn of(actor: &AuditActor) -> Self {
-        match (&actor.tenant, &actor.role) {
-            (Some(tenant), _) => Self::Tenant(tenant.clone()),
-            (None, Some(role)) => Self::Operator(actor.name.clone(), role.clone()),
-            (None, None) => Self::Anonymous,
-        }
-    }
 }
 
 impl State {

@@ -3,9 +3,11 @@
 //! A request's `trail` stores an intent before the request acts, and the full record with its outcome afterwards. Both
 //! wait in the node's `buffer`, from which the `writer` appends them in batches. The `reader` merges them by id.
 
+mod account;
 pub(crate) mod buffer;
 mod rate_limits;
 pub(crate) mod reader;
 pub(crate) mod record;
+pub(crate) mod rule;
 pub(crate) mod trail;
 pub(crate) mod writer;

@@ -8,9 +8,9 @@ use std::time::Duration;
 use hikyaku_metadata::TenantId;
 use tokio::time::Instant;
 
-use super::buffer::Account;
-use super::trail::AuditRule;
-use super::writer::JOURNAL;
+use super::account::Account;
+use super::record::RETENTION;
+use super::rule::AuditRule;
 
 /// What one KiB of a rejected request's record takes from its bucket.
 const REJECTION_COST_PER_KIB: Duration = Duration::from_secs(1);
@@ -58,7 +58,7 @@ impl Bucket {
     fn burst(&self) -> Duration {
         match self {
             Self::Rejections { .. } => REJECTION_BURST,
-            Self::Quota(_) => JOURNAL.retention,
+            Self::Quota(_) => RETENTION,
         }
     }
 
@@ -67,7 +67,7 @@ impl Bucket {
             Self::Rejections { .. } => REJECTION_COST_PER_KIB * bytes.div_ceil(1_024) as u32,
             Self::Quota(quota) => {
                 let size = QUOTA_BYTES_MIN.max(quota.stored_bytes_limit / STORAGE_LIMIT_PARTS);
-                JOURNAL.retention.mul_f64(bytes as f64 / size as f64)
+                RETENTION.mul_f64(bytes as f64 / size as f64)
             }
         }
     }
@@ -136,7 +136,7 @@ mod tests {
                 stored_bytes_limit: limit_mib << 20,
                 kind: RecordKind::Notice,
             });
-            let (mut limits, interval) = (RateLimits::default(), JOURNAL.retention / 10_000);
+            let (mut limits, interval) = (RateLimits::default(), RETENTION / 10_000);
             assert_eq!(flood(&mut limits, &bucket, 1 << 20, interval), admitted_mib);
         }
     }

@@ -6,9 +6,13 @@
 use std::collections::BTreeMap;
 use std::fmt::Display;
 use std::net::IpAddr;
+use std::time::Duration;
 
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
+
+/// How long a record is kept.
+pub(super) const RETENTION: Duration = Duration::from_secs(90 * 24 * 60 * 60);
 
 /// The first byte of an entry.
 const VERSION: u8 = 1;

@@ -6,9 +6,11 @@ use std::time::Duration;
 use hikyaku_metadata::{Limit, TenantId};
 use tokio::time::Instant;
 
-use super::buffer::{Account, Ticket};
+use super::account::Account;
+use super::buffer::Ticket;
 use super::rate_limits::{Bucket, Quota, RecordKind};
 use super::record::{AUDIT_OK, AuditRecord};
+use super::rule::AuditRule;
 use crate::Records;
 
 /// How long a request under [`AuditRule::Stored`] waits for the journal.
@@ -23,17 +25,6 @@ const UNCERTAIN: [&str; 6] = [
     "ServiceUnavailable",
     "Unavailable",
 ];
-
-/// What a request needs in order to run while the journal is unavailable or its caller's quota is exhausted.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub enum AuditRule {
-    /// Its intent is stored. For requests that grant access.
-    Stored,
-    /// Its intent fits into the node's buffer.
-    Buffered,
-    /// Nothing. For requests that repair the cluster, revoke access or free space.
-    Always,
-}
 
 /// The request must not run, because its intent could not be recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]

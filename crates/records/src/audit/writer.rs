@@ -7,13 +7,14 @@ use hikyaku_cluster::Node;
 use hikyaku_metadata::Feature;
 
 use super::buffer::{AuditBuffer, AuditStats};
+use super::record::RETENTION;
 use crate::journal::JournalId;
 use crate::{Records, TimeSeries};
 
 /// Where the records are stored.
 pub(super) const JOURNAL: JournalId = JournalId {
     name: "audit",
-    retention: Duration::from_secs(90 * 24 * 60 * 60),
+    retention: RETENTION,
 };
 
 /// The pause after a failed append.

@@ -2,13 +2,9 @@
 //!
 //! Such a partition keeps a queue's high-water marks for late deliveries, but is not told of its deletion.
 
-use std::time::Duration;
-
 use tokio::time::Instant;
 
-use super::LeaderTask;
-
-pub(super) const SWEEP_INTERVAL: Duration = Duration::from_mins(1);
+use super::{LeaderTask, SWEEP_INTERVAL};
 
 /// The most queues that one sweep looks up in the metadata.
 const SWEEP_QUEUES_MAX: usize = 64;
