@@ -7,7 +7,7 @@ use super::record::AuditActor;
 pub(super) enum Account {
     /// All keys and tokens of the tenant with this id.
     Tenant(String),
-    /// Unsigned SQS requests.
+    /// Unsigned requests, including the links in messages to webhooks.
     Anonymous,
     /// A token, by its name and role.
     Operator(Option<String>, String),

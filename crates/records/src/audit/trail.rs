@@ -88,7 +88,7 @@ impl AuditTrail {
             return Ok(());
         }
         if let Some(quota) = self.exhausted_quota(RecordKind::Change(rule)) {
-            // Otherwise one subscriber could block the confirmation links of all others.
+            // Unsigned requests run too, or one subscriber could block the confirmation links of all others.
             if rule == AuditRule::Always || quota.account == Account::Anonymous {
                 self.count_limited();
                 self.stage = Stage::Finished;
@@ -169,7 +169,7 @@ impl AuditTrail {
                 return None;
             }
             self.charge(bucket, self.record.encode().len());
-            // No limit on rejections suppresses the intents of that rule, so its own quota has to.
+            // A request that grants access always stores its intent, so its own quota must bound it even if it fails.
             if self.kind != RecordKind::Change(AuditRule::Stored) {
                 self.kind = RecordKind::Rejection { has_begun };
             }
