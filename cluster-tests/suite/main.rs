@@ -1,21 +1,16 @@
 //! The tests across crates that `cargo test-quick` omits: the real binary through faults, restores and upgrades, the
-//! AWS SDK, and checks of the repository and the manual.
+//! AWS SDK, and the manual's commands and tables.
 
-mod architecture;
 mod audit;
 mod backup;
 mod bench;
-mod builds;
 mod chaos;
 mod chaos_command;
-mod citations;
 mod cluster;
 mod copies;
 mod damage;
 mod encryption;
 mod ends;
-mod generated;
-mod import_circles;
 mod open_files;
 mod operator;
 mod pages;

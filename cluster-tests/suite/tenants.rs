@@ -12,7 +12,7 @@ use hikyaku_cluster_tests::operator::{Answer, admins, operate};
 use hikyaku_cluster_tests::process::Server;
 use hikyaku_test_support::wait::{Wait, retry_unless};
 
-use crate::architecture::walk;
+use hikyaku_sources::walk;
 
 /// For what a second is promised, on a machine that does other things as well.
 const WAIT: Wait = Wait::for_secs(120).every_ms(50);

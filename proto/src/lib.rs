@@ -1,7 +1,7 @@
 //! Messages between nodes, and those of an operator: the `.proto` files and the code generated from them.
 //!
 //! The generated code is committed so that a build needs no `protoc`; the test `generated::` regenerates
-//! it and fails when it differs. To regenerate: `HIKYAKU_REGENERATE=1 cargo test -p hikyaku-suite generated::`.
+//! it and fails when it differs. To regenerate: `HIKYAKU_REGENERATE=1 cargo test -p hikyaku-sources generated::`.
 //!
 //! What is sent is a promise: field numbers are never reused and meanings never change.
 

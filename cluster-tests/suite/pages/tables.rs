@@ -9,7 +9,7 @@ use hikyaku_cluster_tests::process::Server;
 use hikyaku_server::config::{KEYS, Key};
 
 use super::Page;
-use crate::architecture::root;
+use hikyaku_sources::root;
 
 const WRITE: &str = "HIKYAKU_WRITE_PAGES";
 

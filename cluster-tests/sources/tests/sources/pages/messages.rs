@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use super::Page;
-use crate::architecture::{root, walk};
+use hikyaku_sources::{root, walk};
 
 /// What stands on the page for a part that varies.
 const VARIES: char = '…';

@@ -5,9 +5,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
-use std::path::{Path, PathBuf};
 
 use cargo_metadata::{DependencyKind, Metadata, MetadataCommand, Package};
+use hikyaku_sources::{root, walk};
 
 /// Longer files are about more than one thing.
 const MAX_FILE_LINES: usize = 600;
@@ -40,14 +40,6 @@ impl Row {
     fn may_use_everything(&self) -> bool {
         self.depends_on.contains(EVERYTHING)
     }
-}
-
-pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR"))
-        .ancestors()
-        .nth(2)
-        .expect("the package is two levels below the root")
-        .into()
 }
 
 fn table() -> Vec<Row> {
@@ -279,20 +271,4 @@ fn no_file_is_too_long() {
             path.display()
         );
     });
-}
-
-/// Calls `visit` with each of our own files: neither built nor git's.
-pub fn walk(folder: &Path, visit: &mut impl FnMut(&Path)) {
-    for entry in fs::read_dir(folder).expect("our folders can be read") {
-        let path = entry.expect("our folders can be read").path();
-        let name = path
-            .file_name()
-            .and_then(|n| n.to_str())
-            .unwrap_or_default();
-        if path.is_dir() && name != "target" && name != ".git" {
-            walk(&path, visit);
-        } else if path.is_file() {
-            visit(&path);
-        }
-    }
 }

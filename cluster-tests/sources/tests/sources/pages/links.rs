@@ -3,7 +3,7 @@
 use std::path::{Component, Path, PathBuf};
 
 use super::{Page, docs, manual};
-use crate::architecture::root;
+use hikyaku_sources::root;
 
 /// Pages beside the manual that it links to, and that link to it.
 pub(super) const OTHERS: [&str; 4] = [

@@ -5,7 +5,9 @@ use std::fs;
 use std::path::Path;
 use std::process::Command;
 
-use crate::architecture::{metadata, root, walk};
+use hikyaku_sources::{root, walk};
+
+use crate::architecture::metadata;
 
 /// Each library that a selection of packages compiles, with its features.
 fn libraries(selection: &[&str], edges: &str) -> BTreeSet<String> {
@@ -27,7 +29,10 @@ fn the_first_command_and_each_crates_tests_use_the_workspaces_libraries() {
     let of_workspace = libraries(&["--workspace"], of_tests);
     let mut used = libraries(&[], "normal,build");
     for package in metadata().workspace_packages() {
-        used.extend(libraries(&["--package", &package.name], of_tests));
+        // These checks come first, so they do not wait for the libraries of `workspace-hack`.
+        if package.name != env!("CARGO_PKG_NAME") {
+            used.extend(libraries(&["--package", &package.name], of_tests));
+        }
     }
     let mut needed = BTreeSet::new();
     for variant in used.difference(&of_workspace) {
@@ -39,6 +44,13 @@ fn the_first_command_and_each_crates_tests_use_the_workspaces_libraries() {
         "these libraries are compiled twice. Add them with these features to crates/workspace-hack/Cargo.toml, and check \
          that every member has that package as a dev-dependency: {needed:#?}"
     );
+}
+
+#[test]
+fn these_checks_build_no_other_member() {
+    let mut members = libraries(&["--package", env!("CARGO_PKG_NAME")], "normal,build,dev");
+    members.retain(|library| library.starts_with("hikyaku"));
+    assert_eq!(members.len(), 1, "{members:#?}");
 }
 
 /// Calls `visit` with the text of each Rust file below `folder`, except this file.

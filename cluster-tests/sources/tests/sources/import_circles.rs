@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 
-use super::architecture::{root, walk};
+use hikyaku_sources::{root, walk};
 
 /// Names from the root of a crate down: modules, then what is in the last of them.
 type Names = Vec<String>;

@@ -4,7 +4,7 @@ use std::fs;
 
 #[test]
 fn committed_code_matches_the_proto_files() {
-    let root = &crate::architecture::root().join("proto");
+    let root = &hikyaku_sources::root().join("proto");
     let out = tempfile::tempdir().expect("a scratch directory");
     let files = [
         "node/v1/raft.proto",

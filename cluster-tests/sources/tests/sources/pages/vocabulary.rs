@@ -5,7 +5,7 @@
 use std::path::Path;
 
 use super::{Page, manual};
-use crate::architecture::{root, walk};
+use hikyaku_sources::{root, walk};
 
 /// Comma-separated paraphrases in lower case, and the terms to write instead. `*` matches any ending of a word.
 const PARAPHRASES: &[(&str, &str)] = &[

@@ -3,7 +3,7 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use super::architecture::{root, walk};
+use hikyaku_sources::{root, walk};
 
 /// Documents that were never in the repository.
 const ABSENT: &[&str] = &["DESIGN", "SQS-CONTRACT", "RELIABILITY"];
