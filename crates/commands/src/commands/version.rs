@@ -9,13 +9,11 @@ use clap::Args;
 use hikyaku_proto::admin as wire;
 use serde_json::{Value, json};
 
-/// The commit that was built; empty if the build did not know it.
-const COMMIT: &str = env!("HIKYAKU_COMMIT");
 const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The version with the commit.
-pub fn release() -> String {
-    match COMMIT {
+pub fn release(commit: &str) -> String {
+    match commit {
         "" => VERSION.to_owned(),
         commit => format!("{VERSION} ({commit})"),
     }
@@ -28,7 +26,7 @@ pub struct Version {
 }
 
 impl Version {
-    pub fn run(self) -> anyhow::Result<()> {
+    pub fn run(self, commit: &str) -> anyhow::Result<()> {
         block_on(async {
             let survey = match Connection::open(&self.args).await {
                 Ok(mut connection) => connection.survey().await,
@@ -39,14 +37,16 @@ impl Version {
                 Vec::new()
             });
             let nodes: Vec<wire::Node> = nodes.into_iter().filter(|node| node.answers).collect();
-            self.args.output.print(&table(&nodes), || json_of(&nodes))
+            self.args
+                .output
+                .print(&table(&nodes, commit), || json_of(&nodes, commit))
         })
     }
 }
 
-fn table(nodes: &[wire::Node]) -> Table {
+fn table(nodes: &[wire::Node], commit: &str) -> Table {
     let mut table = Table::new(&["PROGRAM", "VERSION"]);
-    table.row(["client", &release()]);
+    table.row(["client", &release(commit)]);
     for node in nodes {
         let release = match &*node.release {
             "" => "unknown",
@@ -57,7 +57,7 @@ fn table(nodes: &[wire::Node]) -> Table {
     table
 }
 
-fn json_of(nodes: &[wire::Node]) -> Value {
+fn json_of(nodes: &[wire::Node], commit: &str) -> Value {
     let known = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     let nodes = nodes.iter().map(|node| {
         json!({
@@ -66,5 +66,5 @@ fn json_of(nodes: &[wire::Node]) -> Value {
             "release": known(&node.release),
         })
     });
-    json!({ "version": VERSION, "commit": known(COMMIT), "nodes": nodes.collect::<Vec<_>>() })
+    json!({ "version": VERSION, "commit": known(commit), "nodes": nodes.collect::<Vec<_>>() })
 }

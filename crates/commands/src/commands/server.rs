@@ -33,7 +33,7 @@ pub struct Server {
 }
 
 impl Server {
-    pub fn run(self) -> anyhow::Result<()> {
+    pub fn run(self, commit: &str) -> anyhow::Result<()> {
         #[cfg(target_os = "linux")]
         if self.exit_with_parent {
             rustix::process::set_parent_process_death_signal(Some(rustix::process::Signal::KILL))?;
@@ -46,7 +46,7 @@ impl Server {
             }
             return Ok(print(&loaded)?);
         }
-        loaded.config.release = release();
+        loaded.config.release = release(commit);
         if self.faults_from_stdin {
             hikyaku_server::read_faults_from_stdin();
         }

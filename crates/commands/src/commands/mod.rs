@@ -157,10 +157,10 @@ pub enum Command {
 
 impl Command {
     /// `root` builds the definition of all commands.
-    pub fn run(self, root: fn() -> clap::Command) -> anyhow::Result<ExitCode> {
+    pub fn run(self, root: fn() -> clap::Command, commit: &str) -> anyhow::Result<ExitCode> {
         let result = match self {
-            Self::Dev(dev) => dev.run(),
-            Self::Server(server) => server.run(),
+            Self::Dev(dev) => dev.run(commit),
+            Self::Server(server) => server.run(commit),
             Self::Config(config) => config.run(),
             Self::Doctor(doctor) => doctor.run(),
             Self::Node(group) => group.command.run(&group.flags),
@@ -199,7 +199,7 @@ impl Command {
             Self::Volume(volume) => volume.run(),
             Self::Kubernetes(kubernetes) => kubernetes.run(),
             Self::Context(group) => group.command.run(&group.flags),
-            Self::Version(version) => version.run(),
+            Self::Version(version) => version.run(commit),
             Self::Completion(completion) => completion.run(root()),
             Self::Man(manual) => manual.run(root()),
             Self::Bench(options) => hikyaku_bench::run(*options).map_err(anyhow::Error::new),

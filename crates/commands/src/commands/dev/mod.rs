@@ -136,14 +136,14 @@ const COMMON_KEYS: [(&str, &str); 5] = [
 ];
 
 impl Dev {
-    pub fn run(self) -> anyhow::Result<()> {
+    pub fn run(self, commit: &str) -> anyhow::Result<()> {
         match self.command {
             Some(Command::Reset(reset)) => reset.run(),
-            None => self.serve(),
+            None => self.serve(commit),
         }
     }
 
-    fn serve(self) -> anyhow::Result<()> {
+    fn serve(self, commit: &str) -> anyhow::Result<()> {
         let mut mounted = CONTAINER_QUEUE_FILES.into_iter().map(Path::new);
         let mounted = mounted.find(|path| self.container && path.exists());
         let queues = self.queues.as_deref().or(mounted);
@@ -195,7 +195,7 @@ impl Dev {
         if self.multi_tenant {
             secrets::enable_stored_keys(&mut loaded.config)?;
         }
-        loaded.config.release = release();
+        loaded.config.release = release(commit);
         let auth = &mut loaded.config.auth;
         ensure!(
             self.account_id.is_none() || auth.accept_any_credentials,
