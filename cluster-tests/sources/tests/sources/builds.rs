@@ -87,6 +87,26 @@ fn a_package_with_debug_assertions_is_built_with_them() {
 }
 
 #[test]
+fn a_package_has_the_version_only_if_it_reports_it() {
+    for package in metadata().workspace_packages() {
+        // `cargo install` reports the version of the binary's package.
+        let mut reports_version = package.name == "hikyaku";
+        for target in &package.targets {
+            let folder = target.src_path.parent().unwrap();
+            each_source(folder.as_std_path(), &mut |_, text| {
+                reports_version |= text.contains("CARGO_PKG_VERSION");
+            });
+        }
+        let has_version = package.version.to_string() == env!("CARGO_PKG_VERSION");
+        assert_eq!(
+            has_version, reports_version,
+            "{} needs `version.workspace = true` if it reads CARGO_PKG_VERSION, and no version otherwise",
+            package.manifest_path
+        );
+    }
+}
+
+#[test]
 fn every_asynchronous_test_is_seeded() {
     each_source(&root(), &mut |path, text| {
         let is_attribute = |line: &&str| line.trim_start().starts_with("#[tokio::test");

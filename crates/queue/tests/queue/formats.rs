@@ -37,10 +37,13 @@ fn the_version_rises_with_the_level() {
     let introduced = |level| numbers(FormatLevel(level).first_version().unwrap());
     let latest = FormatLevel::LATEST.0;
     assert!(introduced(latest - 1) < introduced(latest));
-    let version = env!("CARGO_PKG_VERSION");
-    assert!(introduced(latest) <= numbers(version));
-    let chart = include_str!("../../../../helm/hikyaku/Chart.yaml");
-    assert!(chart.contains(&format!("\nappVersion: {version}\n")));
+    // The checks of the sources compare the chart's version with the workspace's.
+    let chart = concat!(env!("CARGO_MANIFEST_DIR"), "/../../helm/hikyaku/Chart.yaml");
+    let chart = std::fs::read_to_string(chart).unwrap();
+    let version = chart
+        .lines()
+        .find_map(|line| line.strip_prefix("appVersion: "));
+    assert!(introduced(latest) <= numbers(version.unwrap()));
 }
 
 #[test]
