@@ -61,7 +61,7 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
-          # The previous release is built from its tag.
+          # The previous release is built from its commit.
           fetch-depth: 0
       - name: Install the compiler
         run: .ci/install-rust

@@ -83,17 +83,32 @@ def check_workflows() -> None:
 
 
 def check_previous_release() -> None:
-    """Which tag an upgrade is tested from, in a repository that has only the scripts."""
+    """Which commit an upgrade is tested from, in a repository whose only source is a version number."""
     shutil.copytree(HELM / "image", "history/helm/image")
-    path = install_fake(Path("history/bin/cargo"), "#!/bin/sh\n")
+    cargo = Path("history/bin/cargo")
+    path = install_fake(cargo, '#!/bin/sh\nfor target; do :; done\ninstall -D version "$target/release/hikyaku"\n')
     previous = ["env", "--unset=CARGO_TARGET_DIR", f"PATH={path}", "history/helm/image/previous"]
     git = ["git", "-C", "history", "-c", "user.name=test", "-c", "user.email=test@localhost"]
     run(*git, "init")
-    for tag, expected in (("v0.9.0", []), ("v0.10.0", ["v0.9.0"]), ("other", ["v0.10.0"]), ("v0.11.0", ["v0.10.0"])):
-        run(*git, "commit", "--allow-empty", "--message", tag)
-        run(*git, "tag", tag)
-        assert re.findall(r"/releases/(.*)/target/release/hikyaku$", run(*previous)) == expected
-    print("ok    the previous release is the latest one that is tagged before HEAD")
+    lines = []
+    for version in ("0.9.0", "0.10.0", "0.11.0"):
+        Path("history/version").write_text(version)
+        run(*git, "add", "version")
+        run(*git, "commit", "--message", version)
+        lines.append(f"{version} {run(*git, 'rev-parse', 'HEAD').strip()}")
+
+    releases = Path("history/cluster-tests/releases.txt")
+    releases.parent.mkdir()
+    releases.write_text("# No release.\n")
+    rejected("does not end with the version and the full commit", *previous)
+    releases.write_text(f"{lines[0]}\n0.10.0 {'1' * 40}\n")
+    rejected("lacks the previous release", *previous)
+    releases.write_text(f"{lines[0]}\r\n{lines[1]}\r\n\r\n")
+    built = run(*previous)
+    assert Path(built.strip()).read_text() == "0.10.0"
+    install_fake(cargo, "#!/bin/sh\nexit 1\n")
+    assert run(*previous) == built
+    print("ok    the previous release is the last listed one, is built once, and must exist")
 
 
 def check_chaos() -> None:

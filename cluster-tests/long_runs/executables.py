@@ -23,17 +23,10 @@ def build_with_script(script: str) -> str:
     return subprocess.check_output([ROOT / script], cwd=ROOT, text=True).strip()
 
 
-def build_previous_release() -> str:
-    if path := build_with_script("helm/image/previous"):
-        return path
-    message = "no release is tagged before HEAD; give the binary of the last one with --previous"
-    raise FileNotFoundError(message)
-
-
 # Each returns the path of what it built.
 BUILDS: dict[str, Callable[[], str]] = {
     "hikyaku": partial(build_with_cargo, "hikyaku", "build --profile dist -p hikyaku"),
-    "previous": build_previous_release,
+    "previous": partial(build_with_script, "helm/image/previous"),
     "hikyaku-fuzz": partial(build_with_script, "cluster-tests/fuzz/build"),
     "simulation": partial(
         build_with_cargo, "simulation", "test --profile fuzz -p hikyaku-cluster-tests --test simulation --no-run"

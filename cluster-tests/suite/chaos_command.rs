@@ -159,7 +159,7 @@ fn expected_old_starts(records: &[Value]) -> Vec<&'static str> {
 }
 
 #[tokio::test(crate = "seeded")]
-async fn a_local_cluster_passes_its_faults_through_an_upgrade_and_leaves_no_files()
+async fn one_version_passes_its_faults_through_the_upgrade_steps_and_leaves_no_files()
 -> anyhow::Result<()> {
     // The old binary is this one behind a script that logs its last argument, which is a server's volume.
     let folder = tempfile::tempdir()?;

@@ -26,6 +26,7 @@ check_canary() {
 }
 
 use_previous_release() {
+    [[ -n ${PREVIOUS_BINARY:-} ]] || say "one version under two tags, because PREVIOUS_BINARY is not set"
     "$root/helm/image/make" "${PREVIOUS_BINARY:-$binary}" "hikyaku:$image_tag-previous" previous.tar
     $LOAD_IMAGE "$work/previous.tar"
     use_chart "${PREVIOUS_CHART:-$root/helm/hikyaku}" "$image_tag-previous"

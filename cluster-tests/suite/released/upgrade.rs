@@ -1,11 +1,11 @@
 //! A cluster at format level 4 is upgraded, finalized and restarted under load, behind a router that is never
 //! upgraded.
 //!
-//! `HIKYAKU_PREVIOUS_BIN` names the binary of a level 4 release. Without it the binary under test stands in, on
-//! the volumes that such a release wrote, and the steps that need an older binary are left out.
+//! CI runs only the binary under test, on the volumes that a level 4 release wrote, and omits the steps that need an older
+//! binary. The script `cluster-tests/upgrade` runs two versions together.
 
 use std::cell::Cell;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::Duration;
 use std::{env, fs};
 
@@ -120,9 +120,19 @@ async fn upgrade(
 }
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
-async fn a_cluster_is_upgraded_finalized_and_restarted_under_load() -> anyhow::Result<()> {
-    let previous = env::var_os("HIKYAKU_PREVIOUS_BIN").map(PathBuf::from);
-    let previous = previous.as_deref();
+async fn one_version_finalizes_old_volumes_and_restarts_under_load() -> anyhow::Result<()> {
+    upgrade_under_load(None).await
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+#[ignore = "needs HIKYAKU_LEVEL_4_BIN; run it for each new format level"]
+async fn a_level_4_release_is_upgraded_under_load() -> anyhow::Result<()> {
+    let previous = env::var_os("HIKYAKU_LEVEL_4_BIN")
+        .context("HIKYAKU_LEVEL_4_BIN must name the binary of a release at format level 4")?;
+    upgrade_under_load(Some(Path::new(&previous))).await
+}
+
+async fn upgrade_under_load(previous: Option<&Path>) -> anyhow::Result<()> {
     let mut nodes = cluster_of("level-4-cluster.tar.gz")?;
     nodes.iter_mut().for_each(|node| node.use_binary(previous));
     Server::restart_all(&mut nodes).await?;

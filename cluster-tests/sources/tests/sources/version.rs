@@ -49,3 +49,23 @@ fn the_changelog_begins_with_the_workspace_version() {
     let newest = heading.and_then(|heading| heading.split_whitespace().next());
     assert_eq!(newest, Some(VERSION), "the first release in CHANGELOG.md");
 }
+
+#[test]
+fn upgrades_are_tested_from_the_previous_release() {
+    let changelog = read("CHANGELOG.md");
+    let newest_versions: Vec<&str> = changelog
+        .lines()
+        .filter_map(|line| line.strip_prefix("## ")?.split_whitespace().next())
+        .take(2)
+        .collect();
+    let releases = read("cluster-tests/releases.txt");
+    let last_listed = releases
+        .lines()
+        .filter_map(|line| line.split_whitespace().next())
+        .rfind(|word| !word.starts_with('#'));
+    // A release can be listed only by a later commit, which may still have the same version.
+    assert!(
+        last_listed.is_some_and(|version| newest_versions.contains(&version)),
+        "cluster-tests/releases.txt must end with one of the releases {newest_versions:?}"
+    );
+}
