@@ -15,7 +15,20 @@ concurrency:
   cancel-in-progress: ${{ github.event_name == 'pull_request' }}
 
 jobs:
+  # Together, these jobs run every step of `.ci/run all`.
   run:
+    strategy:
+      fail-fast: false
+      matrix:
+        steps:
+          # `all-tests-ran` needs all Rust tests in one job.
+          - gate resources all-tests-ran
+          - kubernetes
+          - upgrade
+          - clients
+          - console openapi
+          - outbox migration backup
+          - monitoring packages release shipped
     # The image provides rustup, Maven, kind and Chromium.
     runs-on: ubuntu-24.04
     timeout-minutes: 90
@@ -23,6 +36,8 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+          # The previous release is built from its commit.
+          fetch-depth: 0
       - name: Free disk space for the build
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - uses: actions/setup-python@v5
@@ -43,6 +58,7 @@ jobs:
       - name: Install the minimum supported Rust version
         run: .ci/install-rust --component clippy,rustfmt
       - name: Create a Kubernetes cluster
+        if: matrix.steps == 'kubernetes'
         run: kind create cluster --config cluster-tests/kubernetes/kind.yaml --kubeconfig "$RUNNER_TEMP/kubeconfig" --wait 5m
       - name: Run .ci/run
         env:
@@ -50,4 +66,4 @@ jobs:
           HIKYAKU_USE_KUBECONFIG: "1"
           LOAD_IMAGE: kind load image-archive
         # The packages and resources steps need root.
-        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run
+        run: sudo --preserve-env env "PATH=$PATH" "HOME=$HOME" .ci/run ${{ matrix.steps }}

@@ -1,7 +1,8 @@
-"""Checks the chart without a cluster: check.py TOOLS BINARY [--write]
+"""Checks the chart without a cluster: check.py TOOLS [BINARY] [--write]
 
 TOOLS is the folder that `tools` filled. `--write` renews what is derived: the values' table in the chart's README, the
-names of settings in its schema and the golden renders.
+names of settings in its schema and the golden renders. Without BINARY, it lints the scripts beside it, and checks only
+the golden renders, the table and the runbooks.
 """
 
 import argparse
@@ -90,9 +91,10 @@ class BrokenError(Exception):
 class Check:
     """The tools, and what they render."""
 
-    def __init__(self, tools: Path, binary: Path, *, write: bool) -> None:
+    def __init__(self, tools: Path, *, write: bool) -> None:
         """Renders all value sets with both majors of Helm."""
-        self.tools, self.binary, self.write = tools, binary, write
+        self.tools = tools
+        self.write = write
         self.sets = sorted((CHART / "ci").glob("*.yaml"))
         with ThreadPoolExecutor() as pool:
             self.renders = dict(zip((path.stem for path in self.sets), pool.map(self.render, self.sets), strict=True))
@@ -266,7 +268,7 @@ class Check:
             raise BrokenError(message)
         return "backup age limit recorded, no queues applied during a restore"
 
-    def transit(self) -> str:
+    def transit(self, binary: Path) -> str:
         """Nodes and routers get Transit's settings, files and port. By default, older images find no unknown key."""
         objects = [it for name, it in self.objects() if name == "transit"]
         named = {(it["kind"], it["metadata"]["name"]): it for it in objects}
@@ -275,7 +277,7 @@ class Check:
         )
         files = {Path(json.loads(value)).name for key, value in settings.items() if key.endswith("_file")}
         holds = {
-            "the settings": len(settings) == sum(it.startswith("encryption.") for it in exported.settings(self.binary)),
+            "the settings": len(settings) == sum(it.startswith("encryption.") for it in exported.settings(binary)),
             "the port": {"ports": [{"port": 8200}]} in named["NetworkPolicy", "queues"]["spec"]["egress"],
             "the defaults": "encryption." not in self.renders["default"],
         }
@@ -360,21 +362,21 @@ class Check:
                 raise BrokenError(message)
         return f"{len(names)} alerts fire and have a page"
 
-    def metrics(self) -> str:
+    def metrics(self, binary: Path) -> str:
         """Every metric that an alert or a dashboard names is one that a server has."""
         files = [CHART / "files/alerts.yaml", *(CHART / "files/dashboards").glob("*.json")]
         named = {name for path in files for name in re.findall(r"\bhikyaku_[a-z_]+", path.read_text())}
-        missing = named - exported.metrics(self.binary)
+        missing = named - exported.metrics(binary)
         if missing:
             message = f"no server has {sorted(missing)}"
             raise BrokenError(message)
         return f"{len(named)} metrics of alerts and dashboards exported"
 
-    def settings(self) -> str:
+    def settings(self, binary: Path) -> str:
         """The schema knows the server's settings, all of them and no others."""
         path = CHART / "values.schema.json"
         schema = json.loads(path.read_text())
-        names = exported.settings(self.binary)
+        names = exported.settings(binary)
         schema["properties"]["config"]["propertyNames"]["enum"] = names
         self.derived(path, json.dumps(schema, indent=2) + "\n")
         return f"{len(names)} settings in the schema"
@@ -431,17 +433,22 @@ def main() -> int:
     """Runs all checks, tells each, and fails if one did."""
     parser = argparse.ArgumentParser(description=__doc__)
     parser.add_argument("tools", type=Path)
-    parser.add_argument("binary", type=Path)
+    parser.add_argument("binary", type=Path, nargs="?")
     parser.add_argument("--write", action="store_true")
     flags = parser.parse_args()
-    check = Check(flags.tools.resolve(), flags.binary.resolve(), write=flags.write)
+    check = Check(flags.tools.resolve(), write=flags.write)
     failed = 0
-    checks: list[Callable[[], str]] = [
-        check.scripts, check.lint, check.refused, check.schemas, check.custom, check.policies,
-        check.secrets, check.config, check.network, check.backups, check.transit, check.rotation, check.web_identity,
-        check.hooks, check.golden, check.alerts, check.metrics, check.settings, check.table, check.runbooks,
-        check.platforms,
-    ]  # fmt: skip
+    checks: list[Callable[[], str]] = [check.golden, check.table, check.runbooks]
+    if flags.binary is None:
+        checks.append(check.scripts)
+    else:
+        checks += [
+            check.lint, check.refused, check.schemas, check.custom, check.policies, check.secrets, check.config,
+            check.network, check.backups, check.rotation, check.web_identity, check.hooks, check.alerts,
+            check.platforms,
+        ]  # fmt: skip
+        for method in (check.transit, check.metrics, check.settings):
+            checks.append(functools.update_wrapper(functools.partial(method, flags.binary.resolve()), method))
     for one in checks:
         try:
             print(f"ok    {one()}", flush=True)

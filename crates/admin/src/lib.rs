@@ -13,7 +13,7 @@
 //! Backends get an HTTP API under `/v1` there, and browsers a console. All three run the same operations, and accept the
 //! same named tokens with their roles.
 //!
-//! The commands that operators type are in the crate `cli`. This crate has no state.
+//! The commands that operators type are in the crate `commands`. This crate has no state.
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
