@@ -39,37 +39,64 @@ pub(crate) trait Handler: Operation {
 
 impl AdminService {
     /// Runs an operation for an authenticated caller.
+    ///
+    /// This function is compiled once for each operation, so its steps are functions without type parameters.
     pub(crate) async fn run<O: Handler>(
         &self,
         caller: Caller,
         request: O,
     ) -> Result<O::Response, Status> {
         let declaration = request.declaration();
+        let mut call = match self.begin_call(caller, declaration, request.bytes()) {
+            Ok(call) => call,
+            Err(message) => return O::throttled(message),
+        };
+        let authorised = authorise_call(&mut call, declaration, &|| request.audit_target());
+        let result = match authorised {
+            Ok(()) => request.handle(&mut call).await,
+            Err(denied) => Err(denied),
+        };
+        finish_call(&mut call, result.as_ref().err()).await;
+        result
+    }
+
+    /// Applies the caller's rate limits, and opens the audit event. The error says which limit was exceeded.
+    fn begin_call(
+        &self,
+        caller: Caller,
+        declaration: Declaration<'_>,
+        request_bytes: u64,
+    ) -> Result<Call<'_>, String> {
         // Before the audit event, so that a tenant cannot fill the log faster than its rate.
-        if let (Some(tenant), Some(actions)) = (caller.scope, &self.actions)
-            && let Err(message) = actions.admit(tenant, declaration.name, request.bytes())
-        {
-            return O::throttled(message);
+        if let (Some(tenant), Some(actions)) = (caller.scope, &self.actions) {
+            actions.admit(tenant, declaration.name, request_bytes)?;
         }
-        let mut call = Call {
+        Ok(Call {
             service: self,
             audit: AuditEvent::new(declaration, &caller, self.records().ok()),
             caller,
             preconditions: Vec::new(),
             idempotency_key: None,
             version: None,
-        };
-        let result = match self.authorise(&call.caller, declaration) {
-            Ok(()) => request.handle(&mut call).await,
-            Err(denied) => {
-                record_denied(&mut call, request.audit_target());
-                Err(denied)
-            }
-        };
-        let code = result.as_ref().map_or_else(Status::code, |_| Code::Ok);
-        call.audit.finish(&format!("{code:?}")).await;
-        result
+        })
     }
+}
+
+/// Checks the caller's role, and adds the target of a denied call to the audit event.
+fn authorise_call(
+    call: &mut Call<'_>,
+    declaration: Declaration<'_>,
+    target: &dyn Fn() -> AuditTarget,
+) -> Result<(), Status> {
+    let result = call.service.authorise(&call.caller, declaration);
+    result.inspect_err(|_| record_denied(call, target()))
+}
+
+/// Stores the outcome of a call in the audit log.
+fn finish_call<'a>(call: &'a mut Call<'_>, error: Option<&Status>) -> BoxFuture<'a, ()> {
+    let outcome = format!("{:?}", error.map_or(Code::Ok, Status::code));
+    let audit = &mut call.audit;
+    Box::pin(async move { audit.finish(&outcome).await })
 }
 
 fn record_denied(call: &mut Call<'_>, target: AuditTarget) {

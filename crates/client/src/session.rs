@@ -70,13 +70,7 @@ impl CredentialSource {
             Self::Key(key) => return Ok(key.clone()),
             Self::WebIdentity(sessions) => sessions,
         };
-        sessions.renewal.get_or_init(|| {
-            let (identity, mut task) = (sessions.identity.clone(), JoinSet::new());
-            task.spawn(renew(sessions.state.clone(), move || {
-                identity.clone().exchange()
-            }));
-            task
-        });
+        sessions.renewal.get_or_init(|| start_renewal(sessions));
         let mut states = sessions.state.subscribe();
         let state = states.wait_for(Option::is_some).await;
         let state = state.expect("the sender is alive").clone();
@@ -99,6 +93,15 @@ impl CredentialSource {
             Self::WebIdentity(_) | Self::Key(_) => false,
         }
     }
+}
+
+/// Spawns the renewal. This function is not `async`, so the renewal is compiled only in this crate.
+fn start_renewal(sessions: &Sessions) -> JoinSet<()> {
+    let identity = sessions.identity.clone();
+    let exchange = move || identity.clone().exchange();
+    let mut task = JoinSet::new();
+    task.spawn(renew(sessions.state.clone(), exchange));
+    task
 }
 
 async fn renew<F>(state: watch::Sender<State>, mut exchange: impl FnMut() -> F)

@@ -142,7 +142,7 @@ impl DataKeys {
         let mut keys = self.of(header.tenant, false).await?;
         if !keys.keys.contains_key(&header.key) && !keys.failures.contains_key(&header.key) {
             // Another node has just added the key.
-            Box::pin(self.control.barrier()).await?;
+            self.control.barrier().await?;
             keys = self.of(header.tenant, false).await?;
         }
         let opened = keys.get(Some(header.key))?.open(header, body);

@@ -1,7 +1,10 @@
 //! Commands for the metadata leader, and reads that see everything committed before. They work with or
 //! without a replica of the metadata here.
+//!
+//! The futures that other crates await are boxed, so that each is compiled only in this crate.
 
-use std::pin::pin;
+mod descriptors;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -11,7 +14,7 @@ use hikyaku_metadata::{
     Command, Envelope, Metadata, Reply, SetTimeOfDay, TypedCommand, encode_entry,
 };
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Descriptor, Feature, FormatLevel, QueueId, RequestId};
+use hikyaku_queue::{Feature, FormatLevel, RequestId};
 use hikyaku_raft::{Group, Peers, ProposeError};
 use tokio::sync::watch;
 use tokio::time::Instant;
@@ -132,14 +135,6 @@ impl ControlPlane {
         Some(group.with_machine(|machine| read(&machine.0)))
     }
 
-    /// The replica here, if it is at least as new as the copy. One that is joining or leaving the group may
-    /// be older.
-    fn current_replica(&self) -> Option<Group<MetadataMachine>> {
-        let group = self.route.replica()?;
-        let applied = group.watch_applied().borrow().index;
-        (applied >= *self.catalogue.watch_synced().borrow()).then_some(group)
-    }
-
     /// After a stop of the whole cluster, waits a little for the clocks of the other voters.
     pub async fn hear_voters(&self) {
         let Some(group) = self.route.replica() else {
@@ -238,36 +233,41 @@ impl ControlPlane {
         })
     }
 
-    async fn execute_untyped(&self, command: Command) -> Result<Reply, ControlUnavailable> {
-        let deadline = Instant::now() + self.budget;
-        let request_id = RequestId(self.entropy.draw_u128());
-        let mut envelope = None;
-        let mut backoff = BACKOFF;
-        loop {
-            // `not_after` is in log time and never changes, so the log time must be known first.
-            if envelope.is_none() {
-                let budget_ms = millis(self.budget);
-                envelope = self.route.now_ms().map(|now_ms| Envelope {
-                    request_id,
-                    not_after: now_ms + budget_ms,
-                    command: command.clone(),
-                });
-            }
-            if let Some(envelope) = &envelope
-                && let Some(executed) = self.attempt(envelope, deadline).await
-            {
-                if executed.reply == Reply::Late {
+    fn execute_untyped(
+        &self,
+        command: Command,
+    ) -> BoxFuture<'_, Result<Reply, ControlUnavailable>> {
+        Box::pin(async move {
+            let deadline = Instant::now() + self.budget;
+            let request_id = RequestId(self.entropy.draw_u128());
+            let mut envelope = None;
+            let mut backoff = BACKOFF;
+            loop {
+                // `not_after` is in log time and never changes, so the log time must be known first.
+                if envelope.is_none() {
+                    let budget_ms = millis(self.budget);
+                    envelope = self.route.now_ms().map(|now_ms| Envelope {
+                        request_id,
+                        not_after: now_ms + budget_ms,
+                        command: command.clone(),
+                    });
+                }
+                if let Some(envelope) = &envelope
+                    && let Some(executed) = self.attempt(envelope, deadline).await
+                {
+                    if executed.reply == Reply::Late {
+                        return Err(ControlUnavailable);
+                    }
+                    self.wait_synced(executed.index, deadline).await?;
+                    return Ok(executed.reply);
+                }
+                let pause = backoff.next_pause();
+                if Instant::now() + pause >= deadline {
                     return Err(ControlUnavailable);
                 }
-                self.wait_synced(executed.index, deadline).await?;
-                return Ok(executed.reply);
+                self.wait_for_change(pause).await;
             }
-            let pause = backoff.next_pause();
-            if Instant::now() + pause >= deadline {
-                return Err(ControlUnavailable);
-            }
-            self.wait_for_change(pause).await;
-        }
+        })
     }
 
     async fn attempt(&self, envelope: &Envelope, deadline: Instant) -> Option<Executed> {
@@ -284,7 +284,7 @@ impl ControlPlane {
             known_formats: FormatLevel::LATEST.0,
             budget_ms: millis(limit),
         };
-        let response = pin!(self.peers.control(leader, request, limit));
+        let response = self.peers.control(leader, request, limit);
         match self.route.unless_replaced(leader, response).await? {
             Ok(response) => match response.result? {
                 wire::control_response::Result::Answer(answer) => {
@@ -386,13 +386,15 @@ impl ControlPlane {
     }
 
     /// Returns when this node's copy shows everything that was committed at the time of the call.
-    pub async fn barrier(&self) -> Result<(), ControlUnavailable> {
-        let began_at = Instant::now();
-        let deadline = began_at + self.budget;
-        let index = self.committed_index(deadline).await?;
-        self.wait_synced(index, deadline).await?;
-        self.catalogue.note_barrier(began_at);
-        Ok(())
+    pub fn barrier(&self) -> BoxFuture<'_, Result<(), ControlUnavailable>> {
+        Box::pin(async move {
+            let began_at = Instant::now();
+            let deadline = began_at + self.budget;
+            let index = self.committed_index(deadline).await?;
+            self.wait_synced(index, deadline).await?;
+            self.catalogue.note_barrier(began_at);
+            Ok(())
+        })
     }
 
     /// A log index at or above everything that was committed at the time of the call.
@@ -427,7 +429,7 @@ impl ControlPlane {
             let request = wire::BarrierRequest {
                 budget_ms: millis(ATTEMPT_LIMIT),
             };
-            let answer = pin!(peers.barrier(leader, request, ATTEMPT_LIMIT));
+            let answer = peers.barrier(leader, request, ATTEMPT_LIMIT);
             let answer = route.unless_replaced(leader, answer).await?;
             match answer.ok()?.result? {
                 wire::barrier_response::Result::Index(index) => Some(index),
@@ -448,108 +450,6 @@ impl ControlPlane {
             leader_node: self.route.leader().node,
             no_effect: true,
         }
-    }
-
-    /// Waits until every partition of the queue has this version of its descriptor.
-    pub async fn wait_delivered(
-        &self,
-        queue: QueueId,
-        version: u64,
-    ) -> Result<(), ControlUnavailable> {
-        if let Some(delivered) = self.delivered_here(queue, version, self.budget).await {
-            return if delivered {
-                Ok(())
-            } else {
-                Err(ControlUnavailable)
-            };
-        }
-        let deadline = Instant::now() + self.budget;
-        while Instant::now() < deadline {
-            let limit = ATTEMPT_LIMIT.min(deadline.saturating_duration_since(Instant::now()));
-            let request = wire::DeliveredRequest {
-                queue: queue.0,
-                version,
-                budget_ms: millis(limit),
-            };
-            if let Some(leader) = self.route.leader().node
-                && let delivery = Box::pin(self.peers.delivered(leader, request, limit))
-                && let Some(Ok(answer)) = self.route.unless_replaced(leader, delivery).await
-                && answer.delivered
-            {
-                return Ok(());
-            }
-            self.wait_for_change(LAST_PAUSE).await;
-        }
-        Err(ControlUnavailable)
-    }
-
-    /// Whether the descriptor reaches every partition within `budget`, as the replica here sees it; `None`
-    /// when there is no current replica here.
-    pub async fn delivered_here(
-        &self,
-        queue: QueueId,
-        version: u64,
-        budget: Duration,
-    ) -> Option<bool> {
-        let group = self.current_replica()?;
-        let mut applied = group.watch_applied();
-        let delivered = async {
-            while !group.with_machine(|machine| machine.0.is_delivered(queue, version)) {
-                if applied.changed().await.is_err() {
-                    return false;
-                }
-            }
-            true
-        };
-        Some(
-            tokio::time::timeout(budget, delivered)
-                .await
-                .unwrap_or(false),
-        )
-    }
-
-    /// The newest descriptor of a queue, even of a deleted one.
-    pub async fn describe(&self, queue: QueueId) -> Result<Option<Descriptor>, ControlUnavailable> {
-        if self.current_replica().is_some() {
-            self.barrier().await?;
-            if let Some(group) = self.current_replica() {
-                return Ok(group.with_machine(|machine| machine.0.descriptor(queue).cloned()));
-            }
-        }
-        let deadline = Instant::now() + self.budget;
-        loop {
-            if let Some(descriptor) = self.describe_there(queue).await {
-                return Ok(descriptor);
-            }
-            if Instant::now() + LAST_PAUSE >= deadline {
-                return Err(ControlUnavailable);
-            }
-            self.wait_for_change(LAST_PAUSE).await;
-        }
-    }
-
-    async fn describe_there(&self, queue: QueueId) -> Option<Option<Descriptor>> {
-        let leader = self.route.leader().node?;
-        let request = wire::DescribeRequest { queue: queue.0 };
-        let answer = pin!(self.peers.describe(leader, request, ATTEMPT_LIMIT));
-        let answer = self.route.unless_replaced(leader, answer).await?;
-        let wire::describe_response::Result::Described(described) = answer.ok()?.result? else {
-            return None;
-        };
-        if described.descriptor.is_empty() {
-            return Some(None);
-        }
-        let descriptor = Descriptor::decode(&described.descriptor);
-        let descriptor = descriptor
-            .inspect_err(|error| tracing::error!(%error, "failed to decode a queue descriptor"));
-        descriptor.ok().map(Some)
-    }
-
-    /// The newest descriptor of a queue, if this node leads the metadata.
-    pub async fn describe_here(&self, queue: QueueId) -> Result<Option<Descriptor>, NotHere> {
-        self.barrier_here().await?;
-        let look = |metadata: &Metadata| metadata.descriptor(queue).cloned();
-        self.with_metadata(look).ok_or_else(|| self.elsewhere())
     }
 
     pub(super) async fn wait_synced(

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueId, QueueOptions, QuietCounts};
@@ -14,13 +15,15 @@ const PEEK_LIMIT: Duration = Duration::from_millis(500);
 
 impl Router {
     /// Counts a queue's messages at the partition's leader. Retries until the router's time is over.
-    pub async fn counts(
+    pub fn counts(
         &self,
         partition: PartitionId,
         queue: QueueId,
-    ) -> Result<Counts, CallError> {
-        let attempt = || self.counts_attempt(partition, queue, ATTEMPT_LIMIT);
-        self.retry_read(partition, attempt).await
+    ) -> BoxFuture<'_, Result<Counts, CallError>> {
+        Box::pin(async move {
+            let attempt = || self.counts_attempt(partition, queue, ATTEMPT_LIMIT);
+            self.retry_read(partition, attempt).await
+        })
     }
 
     /// Counts a queue's messages at the partition's leader, if it answers at once.

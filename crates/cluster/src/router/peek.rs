@@ -1,5 +1,6 @@
 //! Messages as they wait, asked of partition leaders for an operator.
 
+use futures_util::future::BoxFuture;
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{
     BlockedGroup, Limit, Look, Name, PartitionId, PeekFilter, Place, QueueId, WaitsFor,
@@ -12,15 +13,17 @@ use crate::partition::{PeekedMessage, PeekedMessages};
 impl Router {
     /// The messages of a look at a queue in a partition, with bodies of at most `most_bytes`. Retries until the
     /// router's time is over.
-    pub async fn peek(
-        &self,
+    pub fn peek<'a>(
+        &'a self,
         partition: PartitionId,
         queue: QueueId,
-        look: &Look,
+        look: &'a Look,
         most_bytes: usize,
-    ) -> Result<PeekedMessages, CallError> {
-        let attempt = || self.peek_attempt(partition, queue, look, most_bytes);
-        self.retry_read(partition, attempt).await
+    ) -> BoxFuture<'a, Result<PeekedMessages, CallError>> {
+        Box::pin(async move {
+            let attempt = || self.peek_attempt(partition, queue, look, most_bytes);
+            self.retry_read(partition, attempt).await
+        })
     }
 
     async fn peek_attempt(

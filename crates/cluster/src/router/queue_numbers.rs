@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use futures_util::stream::{FuturesUnordered, StreamExt};
 use hikyaku_metadata::TenantId;
@@ -105,13 +106,19 @@ impl Router {
     }
 
     /// The numbers of queues in all partitions.
-    pub async fn queue_numbers(&self, set: QueueSet<'_>, catalogue: &Catalogue) -> AllQueueNumbers {
-        tokio::select! {
-            biased;
-            numbers = self.ask_leaders(set, catalogue) => numbers,
-            // All are asked again, because the responses so far lack the partitions that have moved.
-            () = self.leader_node_replaced() => self.ask_leaders(set, catalogue).await,
-        }
+    pub fn queue_numbers<'a>(
+        &'a self,
+        set: QueueSet<'a>,
+        catalogue: &'a Catalogue,
+    ) -> BoxFuture<'a, AllQueueNumbers> {
+        Box::pin(async move {
+            tokio::select! {
+                biased;
+                numbers = self.ask_leaders(set, catalogue) => numbers,
+                // All are asked again, because the responses so far lack the partitions that have moved.
+                () = self.leader_node_replaced() => self.ask_leaders(set, catalogue).await,
+            }
+        })
     }
 
     /// Completes once all partitions of one of the present leaders are served by other nodes.
@@ -122,7 +129,7 @@ impl Router {
                 successions.entry(leader).or_default().push(async move {
                     route.replaced(leader).await;
                     // A new leader omits its partition until it serves. It counts a queue, even a missing one, only then.
-                    Box::pin(self.counts(partition, QueueId(0))).await.ok();
+                    self.counts(partition, QueueId(0)).await.ok();
                 });
             }
         }

@@ -1,5 +1,6 @@
 //! How a command runs and ends.
 
+use std::pin::{Pin, pin};
 use tokio::runtime::Builder;
 
 /// The command was answered, but reports a problem or unfinished work.
@@ -9,6 +10,8 @@ pub struct Unhealthy(pub(super) String);
 
 /// Runs a command on a runtime of its own.
 pub fn block_on(command: impl Future<Output = anyhow::Result<()>>) -> anyhow::Result<()> {
+    // As a trait object, so that the runtime's scheduler is compiled once and not for each command.
+    let command: Pin<&mut dyn Future<Output = _>> = pin!(command);
     run_on(&mut Builder::new_current_thread(), command)
 }
 

@@ -146,21 +146,29 @@ impl Connection {
         kind: RequestKind,
         result: Result<Response<T>, Failure>,
     ) -> anyhow::Result<T> {
+        match result {
+            Ok(response) => Ok(response.into_inner()),
+            Err(failure) => Err(self.explain_failure(kind, failure).await),
+        }
+    }
+
+    async fn explain_failure(&mut self, kind: RequestKind, failure: Failure) -> Error {
         let endpoint = self.nodes.endpoint().clone();
         let address = &endpoint.address;
-        let status = match result {
-            Ok(response) => return Ok(response.into_inner()),
-            Err(Failure::Status(status)) => status,
-            Err(Failure::Unreachable(error)) => bail!(NotReady(error.to_string())),
-            Err(Failure::NoResponse(cause)) if kind == Repeatable => {
-                bail!(NotReady(format!("no response from {address}: {cause}")))
+        let status = match failure {
+            Failure::Status(status) => status,
+            Failure::Unreachable(error) => return Error::new(NotReady(error.to_string())),
+            Failure::NoResponse(cause) if kind == Repeatable => {
+                return Error::new(NotReady(format!("no response from {address}: {cause}")));
             }
-            Err(Failure::NoResponse(cause)) => bail!(
-                "no response from {address}: {cause}; the request may still take effect, so it was not sent again"
-            ),
+            Failure::NoResponse(cause) => {
+                return anyhow!(
+                    "no response from {address}: {cause}; the request may still take effect, so it was not sent again"
+                );
+            }
         };
         let message = status.message();
-        Err(match status.code() {
+        match status.code() {
             Code::Unauthenticated if endpoint.has_token() => {
                 anyhow!("the node at {address} rejected the admin token ({message})")
             }
@@ -183,7 +191,7 @@ impl Connection {
             }
             Code::Unavailable if !message.is_empty() => Error::new(NotReady(message.to_owned())),
             code => anyhow!("the request to {address} failed: {code}: {message}"),
-        })
+        }
     }
 
     /// The status of the cluster.

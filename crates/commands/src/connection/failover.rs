@@ -11,7 +11,9 @@ use super::retry::RetryPolicy;
 use crate::output::note;
 use hikyaku_admin_api::RequestKind;
 use hikyaku_client::retry::Transient;
+use std::cell::Cell;
 use std::future::pending;
+use std::pin::Pin;
 use std::time::Duration;
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Response, Status};
@@ -21,6 +23,9 @@ const PROBE_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long a probe may take before another node is tried.
 const PROBE_LIMIT: Duration = Duration::from_secs(1);
+
+/// Sends a request once, and returns the temporary error inside the response, if there is one.
+type Attempt<'a> = Pin<Box<dyn Future<Output = Result<Option<Transient>, Status>> + 'a>>;
 
 /// The admin ports of a cluster, and a connection to one of them.
 pub struct Failover {
@@ -62,6 +67,28 @@ impl Failover {
         send: impl AsyncFn(Client) -> Result<Response<T>, Status>,
         transient: impl Fn(&T) -> Option<Transient>,
     ) -> Result<Response<T>, Failure> {
+        let last_response = Cell::new(None);
+        let attempt = async |client| {
+            let response = send(client).await?;
+            let cause = transient(response.get_ref());
+            last_response.set(Some(response));
+            Ok(cause)
+        };
+        self.retry(kind, &|client| Box::pin(attempt(client)))
+            .await?;
+        Ok(last_response
+            .take()
+            .expect("the last attempt has stored its response"))
+    }
+
+    /// Makes attempts until one has a final result. Succeeds if the last attempt got a response.
+    ///
+    /// This function has no type parameter, so that it is compiled once and not for each request.
+    async fn retry<'a>(
+        &mut self,
+        kind: RequestKind,
+        attempt: &dyn Fn(Client) -> Attempt<'a>,
+    ) -> Result<(), Failure> {
         let has_others = self.endpoints.len() > 1;
         let is_repeatable = kind == RequestKind::Repeatable;
         let mut policy = RetryPolicy::new(kind);
@@ -80,7 +107,7 @@ impl Failover {
             let began = Instant::now();
             let result = tokio::select! {
                 biased;
-                result = send(self.client.clone()) => result.map_err(failure),
+                result = attempt(self.client.clone()) => result.map_err(failure),
                 () = self.frozen(probe_limit), if has_others => {
                     // On a slow link, probes queue behind a large response. The next attempt allows for that.
                     probe_limit = SILENCE_LIMIT.min(probe_limit * 4);
@@ -88,7 +115,7 @@ impl Failover {
                 }
             };
             let cause = match &result {
-                Ok(response) => transient(response.get_ref()),
+                Ok(cause) => *cause,
                 Err(Failure::Status(status)) => match status.code() {
                     Code::Unavailable => Some(Transient::Unavailable),
                     Code::ResourceExhausted => Some(Transient::Throttled),
@@ -98,9 +125,11 @@ impl Failover {
                     Some(Transient::NoResponse)
                 }
             };
-            let Some(cause) = cause else { return result };
+            let Some(cause) = cause else {
+                return result.map(drop);
+            };
             if !policy.pause(cause, began.elapsed()).await {
-                return result;
+                return result.map(drop);
             }
             if cause == Transient::NoResponse || (cause == Transient::Unavailable && has_others) {
                 self.reconnect().await?;

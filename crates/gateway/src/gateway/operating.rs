@@ -3,6 +3,7 @@
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::{Arc, Mutex};
 
+use futures_util::future::BoxFuture;
 use hikyaku_admin_api::buses::BusSummary;
 use hikyaku_admin_api::topics::TopicSummary;
 use hikyaku_admin_api::{QueueRequest, QueueResponse};
@@ -58,62 +59,66 @@ impl Gateway {
     }
 
     /// Like [`Gateway::operate`], for a parsed request and with the client address that queue policies see; loopback by default.
-    pub async fn operate_from(
-        &self,
+    ///
+    /// Boxed, so that the operations are compiled only in this crate.
+    pub fn operate_from<'a>(
+        &'a self,
         source: Option<IpAddr>,
         tenant: TenantId,
-        request: QueueRequest<'_>,
-    ) -> Result<QueueResponse, SqsError> {
-        let delivery = self
-            .delivery
-            .get()
-            .ok_or_else(SqsError::service_unavailable)?;
-        let tenant = Tenant::new(tenant);
-        let access = self.access();
-        let local = format!("http://{NO_HOST}");
-        // Never true: the admin port cancels its own requests at shutdown.
-        let (_stop, stop) = watch::channel(false);
-        // Operators' requests are not billed.
-        let tally = Tally::default();
-        let mut context = RequestContext {
-            connection: None,
-            node: delivery.node(),
-            access: &access,
-            action: (),
-            protocol: Protocol::Json,
-            tenant: &tenant,
-            granted: None::<()>,
-            delivery,
-            source: RequestSource {
-                address: source.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST)),
-                client_unknown: false,
-                encrypted: true,
-            },
-            path: "/",
-            trace_header: None,
-            user_agent: None,
-            access_key: Some("operator"),
-            policies: &self.policies,
-            limits: &self.config.limits,
-            limiter: source.map(|_| &self.limiter),
-            base_url: self.config.public_url.as_deref().unwrap_or(&local),
-            // There is no signature, and an exported queue may have ARNs of any client's region.
-            accepted_regions: None,
-            creates_queues: false,
-            region: &self.config.region,
-            metrics: &self.metrics,
-            tally: &tally,
-            turn: &Turn::default(),
-            stop: &stop,
-            permits: Mutex::default(),
-        };
-        // Links in envelopes have to lead somewhere.
-        if let (None, Some(own)) = (&self.config.public_url, self.own_url.get())
-            && !matches!(request, QueueRequest::Sqs(..))
-        {
-            context.base_url = own;
-        }
-        let _edit = self.edit_locks.acquire(tenant.id, &request).await;
-        operator::run(request, &context).await
+        request: QueueRequest<'a>,
+    ) -> BoxFuture<'a, Result<QueueResponse, SqsError>> {
+        Box::pin(async move {
+            let delivery = self
+                .delivery
+                .get()
+                .ok_or_else(SqsError::service_unavailable)?;
+            let tenant = Tenant::new(tenant);
+            let access = self.access();
+            let local = format!("http://{NO_HOST}");
+            // Never true: the admin port cancels its own requests at shutdown.
+            let (_stop, stop) = watch::channel(false);
+            // Operators' requests are not billed.
+            let tally = Tally::default();
+            let mut context = RequestContext {
+                connection: None,
+                node: delivery.node(),
+                access: &access,
+                action: (),
+                protocol: Protocol::Json,
+                tenant: &tenant,
+                granted: None::<()>,
+                delivery,
+                source: RequestSource {
+                    address: source.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST)),
+                    client_unknown: false,
+                    encrypted: true,
+                },
+                path: "/",
+                trace_header: None,
+                user_agent: None,
+                access_key: Some("operator"),
+                policies: &self.policies,
+                limits: &self.config.limits,
+                limiter: source.map(|_| &self.limiter),
+                base_url: self.config.public_url.as_deref().unwrap_or(&local),
+                // There is no signature, and an exported queue may have ARNs of any client's region.
+                accepted_regions: None,
+                creates_queues: false,
+                region: &self.config.region,
+                metrics: &self.metrics,
+                tally: &tally,
+                turn: &Turn::default(),
+                stop: &stop,
+                permits: Mutex::default(),
+            };
+            // Links in envelopes have to lead somewhere.
+            if let (None, Some(own)) = (&self.config.public_url, self.own_url.get())
+                && !matches!(request, QueueRequest::Sqs(..))
+            {
+                context.base_url = own;
+            }
+            let _edit = self.edit_locks.acquire(tenant.id, &request).await;
+            operator::run(request, &context).await
+        })
     }
 }

@@ -26,7 +26,7 @@ macro_rules! wait {
 }
 
 /// Declares the requests that nodes answer for each other: the trait that answers them, the methods that ask, and the
-/// gRPC service between the two.
+/// gRPC service between the two. The methods box their futures, so that the gRPC client is compiled only in this crate.
 macro_rules! node_requests {
     ($($(#[$doc:meta])+ $name:ident($request:ident) -> $response:ident $(, $size:ident)?;)*) => {
         /// What a node does for other nodes. Failures are part of the responses: an answer always comes.
@@ -53,14 +53,16 @@ macro_rules! node_requests {
         impl Peers {
             $(
                 #[doc = concat!("Asks `node` for [`NodeCalls::", stringify!($name), "`].")]
-                pub async fn $name(
+                pub fn $name(
                     &self,
                     node: u64,
                     request: wire::$request,
                     limit: Duration,
-                ) -> Result<wire::$response, PeerError> {
-                    let mut client = self.node_client(node)?;
-                    wait!($($size)? (self, node, limit, client.$name(request))).await
+                ) -> BoxFuture<'_, Result<wire::$response, PeerError>> {
+                    Box::pin(async move {
+                        let mut client = self.node_client(node)?;
+                        wait!($($size)? (self, node, limit, client.$name(request))).await
+                    })
                 }
             )*
         }
