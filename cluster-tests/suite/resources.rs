@@ -1,6 +1,6 @@
 //! The server under a memory limit and on a full file system, and connections to a host that drops packets.
 //!
-//! These tests mount file systems, so they need root, and `.ci/run` runs them where it can:
+//! These tests mount file systems, so they need root, and `.ci/run resources` runs them:
 //! `cargo test -p hikyaku-suite -- --ignored resources::`.
 
 mod silent_address;

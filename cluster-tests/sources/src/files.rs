@@ -20,7 +20,8 @@ pub fn walk(folder: &Path, visit: &mut impl FnMut(&Path)) {
             .file_name()
             .and_then(|n| n.to_str())
             .unwrap_or_default();
-        if path.is_dir() && name != "target" && name != ".git" {
+        let is_cache = || name == "target" || path.join("CACHEDIR.TAG").exists();
+        if path.is_dir() && !is_cache() && name != ".git" {
             walk(&path, visit);
         } else if path.is_file() {
             visit(&path);

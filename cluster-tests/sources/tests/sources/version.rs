@@ -53,19 +53,19 @@ fn the_changelog_begins_with_the_workspace_version() {
 #[test]
 fn upgrades_are_tested_from_the_previous_release() {
     let changelog = read("CHANGELOG.md");
-    let newest_versions: Vec<&str> = changelog
+    let previous = changelog
         .lines()
         .filter_map(|line| line.strip_prefix("## ")?.split_whitespace().next())
-        .take(2)
-        .collect();
+        .nth(1)
+        .expect("the changelog has an earlier release");
     let releases = read("cluster-tests/releases.txt");
     let last_listed = releases
         .lines()
         .filter_map(|line| line.split_whitespace().next())
         .rfind(|word| !word.starts_with('#'));
-    // A release can be listed only by a later commit, which may still have the same version.
-    assert!(
-        last_listed.is_some_and(|version| newest_versions.contains(&version)),
-        "cluster-tests/releases.txt must end with one of the releases {newest_versions:?}"
+    assert_eq!(
+        last_listed,
+        Some(previous),
+        "the last release in cluster-tests/releases.txt"
     );
 }
