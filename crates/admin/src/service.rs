@@ -1,10 +1,11 @@
 //! The state of the admin service.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use hikyaku_cluster::{Founding, Node};
 use hikyaku_metadata::{IdempotencyKey, Precondition, SealingKeys};
 use hikyaku_records::{AUDIT_OK, AuditRecord, AuditTrail, Records};
+use hikyaku_tasks::Mutex;
 use tokio::sync::{mpsc, watch};
 use tokio::task::JoinSet;
 use tonic::Status;
@@ -93,7 +94,7 @@ impl AdminService {
     pub(crate) fn audit_once_member(&self, caller: &Caller, action: &str) {
         let record = AuditRecord::new(audit::actor(caller), action);
         let mut state = self.startup_state();
-        let mut tasks = self.early_audit.lock().expect("no panic under this lock");
+        let mut tasks = self.early_audit.lock();
         tasks.spawn(async move {
             let state = state
                 .wait_for(|it| matches!(it, StartupState::Member(_)))

@@ -24,11 +24,12 @@ pub use day_offset::{DAY_TOLERANCE_MS, TimeDoubt};
 
 use std::cmp::min_by_key;
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use hikyaku_queue::LATEST_LOG_TIME;
 use hikyaku_raft::{DatedTime, FollowerClock, GroupClock};
+use hikyaku_tasks::Mutex;
 
 use crate::ports::Clock;
 use day_offset::{DayOffset, WallClocks};
@@ -385,9 +386,8 @@ impl LogClock {
         state.known = Some(Point { time_us, at: now });
     }
 
-    /// Also used while a task unwinds, when another panic would abort the process.
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

@@ -1,9 +1,9 @@
 //! What this node has done with the copies for a queue, until it is reported to that queue.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 
 use hikyaku_queue::{QueueId, Report, SKIPPED_COPIES};
+use hikyaku_tasks::Mutex;
 use tokio::sync::Notify;
 
 /// The reports by queue.
@@ -44,11 +44,11 @@ impl QueueReports {
     /// Waits for some, and takes them.
     pub async fn take(&self) -> BTreeMap<QueueId, Report> {
         self.added.notified().await;
-        std::mem::take(&mut self.reports.lock().unwrap_or_else(PoisonError::into_inner))
+        std::mem::take(&mut self.reports.lock())
     }
 
     fn change(&self, queue: QueueId, change: impl FnOnce(&mut Report)) {
-        let mut reports = self.reports.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reports = self.reports.lock();
         change(
             reports
                 .entry(queue)

@@ -1,11 +1,12 @@
 //! What a node knows of delivery turns: the requests for the jobs that pass them, and who has delivered last.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, MutexGuard, Weak};
 use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
 use hikyaku_queue::{PartitionId, QueueId, TURN_MS};
+use hikyaku_tasks::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -74,6 +75,6 @@ impl TurnRequests {
     }
 
     fn state(&self) -> MutexGuard<'_, Requests> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }

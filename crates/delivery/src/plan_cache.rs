@@ -2,11 +2,12 @@
 //! a subscription or rule changes that record too.
 
 use std::collections::{BinaryHeap, HashMap};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use hikyaku_cluster::Catalogue;
 use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_queue::QueueId;
+use hikyaku_tasks::Mutex;
 
 /// The estimated memory of all plans of a cache, in bytes. Beyond it plans are evicted.
 const CACHED_BYTES_MAX: usize = 64 << 20;
@@ -74,7 +75,7 @@ impl<P: Cacheable> PlanCache<P> {
     }
 
     fn lock(&self) -> MutexGuard<'_, Cached<P>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock_ignoring_poison()
     }
 }
 

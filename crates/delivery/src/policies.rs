@@ -1,12 +1,13 @@
 //! Policies of queues and topics, parsed once for all requests.
 
 use std::collections::{HashMap, HashSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 
 use hikyaku_aws::policy::{PolicyFault, PolicyLimits, ResourcePolicy};
 use hikyaku_metadata::{QueueRecord, QueueRole};
 use hikyaku_queue::QueueId;
+use hikyaku_tasks::Mutex;
 
 /// The bytes of policy texts that are added before the cache starts again; parsed, they take up to three times as much.
 /// One publish may need those of thousands of queues.
@@ -80,7 +81,7 @@ impl PolicyCache {
                 return None;
             }
         };
-        let mut all = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.cached.lock_ignoring_poison();
         if self.cached_bytes.fetch_add(text.len(), Ordering::Relaxed) > CACHED_BYTES_MAX {
             // Each is parsed again on its next use. That is rare, and simpler than evicting the oldest.
             all.clear();
@@ -96,7 +97,7 @@ impl PolicyCache {
 
     /// Later policies of the queue were validated when they were set.
     fn is_first_use(&self, queue: QueueId) -> bool {
-        let mut checked = self.checked.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut checked = self.checked.lock_ignoring_poison();
         if checked.len() >= CHECKED_MAX {
             checked.clear();
         }
@@ -104,7 +105,7 @@ impl PolicyCache {
     }
 
     fn cached(&self, queue: QueueId, text: &str) -> Option<Arc<ResourcePolicy>> {
-        let all = self.cached.lock().unwrap_or_else(PoisonError::into_inner);
+        let all = self.cached.lock_ignoring_poison();
         let cached = all.get(&queue).filter(|cached| cached.text == text)?;
         Some(Arc::clone(&cached.policy))
     }

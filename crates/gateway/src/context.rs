@@ -1,7 +1,7 @@
 //! The context of a request: who sent it, from where, and the parts of the node that its action may use.
 
 use std::future::Future;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::arn::Regions;
@@ -10,6 +10,7 @@ use hikyaku_cluster::{BodyPermit, Node, Turn};
 use hikyaku_delivery::Delivery;
 use hikyaku_delivery::policies::PolicyCache;
 use hikyaku_records::Records;
+use hikyaku_tasks::Mutex;
 use tokio::sync::watch;
 
 use crate::auth::authenticate::Access;
@@ -138,7 +139,7 @@ impl<'a, A, G> RequestContext<'a, A, G> {
 impl<A: ApiAction, G> RequestContext<'_, A, G> {
     /// Keeps permits until the response is sent.
     pub(crate) fn keep(&self, permits: impl IntoIterator<Item = BodyPermit>) {
-        let mut kept = self.permits.lock().expect("no panic under this lock");
+        let mut kept = self.permits.lock();
         kept.extend(permits);
     }
 

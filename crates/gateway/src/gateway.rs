@@ -9,13 +9,14 @@ mod tenant_tokens;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock, RwLock};
+use std::sync::{Arc, OnceLock};
 
 use hikyaku_cluster::{ConditionKind, Node};
 use hikyaku_delivery::policies::PolicyCache;
 use hikyaku_delivery::{Delivery, WebhookUsage};
 use hikyaku_metadata::{DEFAULT_WEIGHT, TenantId};
 use hikyaku_records::Records;
+use hikyaku_tasks::RwLock;
 use rustls::ServerConfig;
 use tokio::sync::watch;
 
@@ -117,14 +118,14 @@ impl Gateway {
 
     /// Replaces the access keys and users. Requests under way go on.
     pub fn set_access(&self, access: Access) {
-        *self.access.write().expect("no panic under this lock") = Arc::new(access);
+        *self.access.write() = Arc::new(access);
         self.report_policy_mistakes();
     }
 
     fn report_policy_mistakes(&self) {
         let Some(node) = self.node() else { return };
         // Held to the end, so that a reload during startup is reported last.
-        let access = self.access.read().expect("no panic under this lock");
+        let access = self.access.read();
         let kind = ConditionKind::PolicyMistake;
         match access.policy_mistakes() {
             [] => node.conditions().clear(kind),
@@ -133,7 +134,7 @@ impl Gateway {
     }
 
     pub(crate) fn access(&self) -> Arc<Access> {
-        Arc::clone(&self.access.read().expect("no panic under this lock"))
+        Arc::clone(&self.access.read())
     }
 
     /// A tenant's weight for fair shares.
@@ -153,7 +154,7 @@ impl Gateway {
 
     /// Adds metrics of another part of the server to `/metrics`.
     pub fn add_metrics(&self, source: MetricsSource) {
-        let mut sources = self.sources.write().expect("no panic under this lock");
+        let mut sources = self.sources.write();
         sources.push(source);
     }
 
@@ -223,7 +224,7 @@ impl Gateway {
         let node = delivery.node();
         let is_ready = node.unready_reason().is_none() && !self.draining.load(Ordering::Relaxed);
         let connections = self.limiter.connections.count();
-        let sources = self.sources.read().expect("no panic under this lock");
+        let sources = self.sources.read();
         let mut page = self.metrics.page(delivery, is_ready, connections);
         self.limiter.write_metrics(&mut page);
         self.metrics.exchanges.write(&mut page);

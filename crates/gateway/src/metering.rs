@@ -4,11 +4,12 @@
 //! not the client reads the response.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, MutexGuard, OnceLock};
 
 use hikyaku_delivery::policy_work::Decisions;
 use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_records::{Charge, Quantities};
+use hikyaku_tasks::Mutex;
 
 /// The usage of a request in progress.
 #[derive(Default)]
@@ -98,7 +99,7 @@ impl Tally {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no panic under this lock")
+    mutex.lock()
 }
 
 #[cfg(test)]

@@ -18,7 +18,6 @@ mod scheduling;
 use std::borrow::Cow;
 use std::future::Future;
 use std::pin::pin;
-use std::sync::Mutex;
 
 use hikyaku_aws::action::{ActionTable, ApiAction};
 use hikyaku_aws::arn::Regions;
@@ -34,6 +33,7 @@ use hikyaku_delivery::cpu_bound;
 use hikyaku_delivery::policy_work::charge_for_policies;
 use hikyaku_metadata::TenantId;
 use hikyaku_records::{RequestFailure, ServedRequest};
+use hikyaku_tasks::Mutex;
 use http::header::{CONTENT_TYPE, HOST, USER_AGENT};
 use http::request::Parts;
 use http_body_util::Full;
@@ -442,8 +442,7 @@ impl Pipeline<'_> {
             Some(rule) => Box::pin(audit::run::<S>(parsed, &context, rule)).await?,
             None => S::run(parsed, &context).await?,
         };
-        let permits = context.permits.into_inner();
-        let mut permits = permits.expect("no panic under this lock");
+        let mut permits = context.permits.into_inner();
         // Only reads have such responses, so a rejection loses nothing. A slow client would otherwise hold them for free.
         if class == RequestClass::Other && body.len() > UNCOUNTED_RESPONSE_BYTES {
             let permit = request

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeMap;
 use std::io;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use hikyaku_proto::node as wire;
 use hikyaku_storage::{DiskSpace, Log, Work};
-use hikyaku_tasks::Task;
+use hikyaku_tasks::{Mutex, Task};
 use tokio::sync::watch;
 use tonic::Request;
 use tonic::service::interceptor::InterceptedService;
@@ -347,10 +347,7 @@ impl RaftNode {
                 let served = server.serve_with_incoming_shutdown(incoming, stopped).await;
                 served.expect("the peer listener works");
             });
-        *self
-            .server
-            .lock()
-            .expect("no panic happens under this lock") = Some(server);
+        *self.server.lock() = Some(server);
         Ok(())
     }
 
@@ -459,11 +456,7 @@ impl RaftNode {
         self.remembered.keep(&self.directory).await;
         self.sessions.stop();
         self.stop.send_replace(true);
-        let server = self
-            .server
-            .lock()
-            .expect("no panic happens under this lock")
-            .take();
+        let server = self.server.lock().take();
         if let Some(mut server) = server {
             // Peers keep their connections open; they find another node when this one is gone.
             tokio::time::timeout(PEERS_LIMIT, server.join()).await.ok();
@@ -472,14 +465,11 @@ impl RaftNode {
 
     fn abort_tasks(&self) {
         self.hosting.abandon();
-        self.tasks.lock().expect("no panic under this lock").clear();
+        self.tasks.lock().clear();
     }
 
     fn own(&self, task: Task) {
-        self.tasks
-            .lock()
-            .expect("no panic happens under this lock")
-            .push(task);
+        self.tasks.lock().push(task);
     }
 }
 

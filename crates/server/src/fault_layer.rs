@@ -5,8 +5,9 @@
 
 use hikyaku_cluster::Clock;
 use hikyaku_storage::{Disk, DiskFile};
+use hikyaku_tasks::Mutex;
 use std::io::{self, IoSlice};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, MutexGuard, OnceLock};
 use std::thread;
 use std::time::Duration;
 use tracing::warn;
@@ -76,7 +77,7 @@ struct State {
 
 impl Switch {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("no panic happens under this lock")
+        self.0.lock()
     }
 
     fn set(&self, fault: Fault) {

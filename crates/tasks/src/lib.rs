@@ -4,13 +4,16 @@
 //! - A *restarting* task begins again after a backoff, and the node raises a condition. Every task that handles the data
 //!   of tenants is of this kind, because the same data would stop one leader after another.
 //!
-//! A task that returns has not failed. In the server's crates, a lint rejects other ways to spawn.
+//! A panic under a [`Mutex`] or [`RwLock`] stops the process, whatever the policy of the task.
+//!
+//! A task that returns has not failed. In the server's crates, a lint rejects other ways to spawn, and other blocking locks.
 
+mod lock;
 mod when_woken;
 
 use std::collections::BTreeMap;
 use std::panic::{AssertUnwindSafe, resume_unwind};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -20,6 +23,7 @@ use tokio::sync::{Notify, watch};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
+pub use lock::{Mutex, RwLock};
 pub use when_woken::when_woken;
 
 /// The pause before a restart doubles between these bounds. A task that has outlasted the longest begins with the shortest.
@@ -143,10 +147,7 @@ impl Supervisor {
     }
 
     fn injected_panics(&self) -> MutexGuard<'_, BTreeMap<&'static str, Arc<Notify>>> {
-        self.0
-            .injected_panics
-            .lock()
-            .expect("no panic under this lock")
+        self.0.injected_panics.lock()
     }
 }
 

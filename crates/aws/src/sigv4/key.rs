@@ -103,7 +103,8 @@ impl AccessKey {
 
     fn last_key(&self) -> MutexGuard<'_, Option<SigningKey>> {
         let last = self.signing_key.lock();
-        last.expect("no panic under this lock")
+        // The cached key is replaced in one step, so it is valid after a panic.
+        last.unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 
     fn derive_key(&self, scope: &Scope) -> Zeroizing<[u8; 32]> {

@@ -6,11 +6,12 @@
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::ops::Bound;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
 use hikyaku_queue::{PartitionId, QueueId};
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 use super::outcomes::Outcomes;
@@ -294,7 +295,7 @@ fn activity(shared: &SharedConsumer, now: Instant) -> Option<ConsumerActivity> {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no panic under this lock")
+    mutex.lock()
 }
 
 #[cfg(test)]
@@ -364,7 +365,7 @@ mod tests {
         let table = Arc::new_cyclic(|table: &std::sync::Weak<ConsumptionTable>| {
             let table = table.clone();
             ConsumptionTable::new(move |queue| {
-                assert!(table.upgrade()?.state.try_lock().is_ok());
+                assert!(!table.upgrade()?.state.is_locked());
                 TenantId::from_number(queue.0)
             })
         });

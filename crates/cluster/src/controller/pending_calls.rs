@@ -4,11 +4,12 @@
 //! finishes that soon, so the next round resumes the call instead of starting over.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hikyaku_queue::{PartitionId, QueueId, Reply};
+use hikyaku_tasks::Mutex;
 use tokio::time::{Instant, timeout};
 
 use crate::router::{CallError, Request, Router};
@@ -58,6 +59,6 @@ impl PendingCalls {
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<Key, (Call, Instant)>> {
         // Entries are independent of each other.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -13,7 +13,7 @@
 //! created there, and tell the partition of others that it will meet.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -23,6 +23,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{MoveObstacle, MoveTaskId, Operation, PartitionId, QueueId, Reply};
 use hikyaku_raft::until_tick;
+use hikyaku_tasks::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use crate::clock::millis;
@@ -222,7 +223,7 @@ impl Redrive {
     }
 
     fn state(&self) -> MutexGuard<'_, TaskState> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 
     /// Notes that this partition can move no more, and returns whether none can. Only then does the task fail.

@@ -12,9 +12,10 @@
 //! Random nonces are safe for 2^32 messages per key, so each hour has a key of its own: the HMAC-SHA-256 of the hour
 //! under the data key.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use hikyaku_metadata::TenantId;
+use hikyaku_tasks::Mutex;
 use ring::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::hmac;
 
@@ -134,7 +135,7 @@ impl DataKey {
     }
 
     fn of_hour(&self, hour: u32) -> Arc<LessSafeKey> {
-        let mut hours = self.hours.lock().expect("no panic under this lock");
+        let mut hours = self.hours.lock();
         let slot = &mut hours[hour as usize % HOURS_CACHED];
         if let Some((_, key)) = slot.as_ref().filter(|(cached, _)| *cached == hour) {
             return Arc::clone(key);

@@ -4,8 +4,8 @@
 //! retries. So the load on a key service does not grow with the request rate.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, RwLock};
 
 use bytes::Bytes;
 use hikyaku_metadata::{
@@ -14,6 +14,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_proto::node as wire;
 use hikyaku_queue::SendMessage;
+use hikyaku_tasks::{Mutex, RwLock};
 use tokio::time::Instant;
 use zeroize::Zeroizing;
 
@@ -303,7 +304,7 @@ impl DataKeys {
             self.unwrap_ring(&record, &mut keys, reload).await;
         }
         let keys = Arc::new(keys);
-        *slot.keys.lock().expect("no panic under this lock") = Arc::clone(&keys);
+        *slot.keys.lock() = Arc::clone(&keys);
         Ok(keys)
     }
 
@@ -356,15 +357,10 @@ impl DataKeys {
     }
 
     fn slot(&self, tenant: TenantId) -> Arc<Slot> {
-        if let Some(slot) = self
-            .slots
-            .read()
-            .expect("no panic under this lock")
-            .get(&tenant)
-        {
+        if let Some(slot) = self.slots.read().get(&tenant) {
             return Arc::clone(slot);
         }
-        let mut slots = self.slots.write().expect("no panic under this lock");
+        let mut slots = self.slots.write();
         Arc::clone(slots.entry(tenant).or_insert_with(|| {
             Arc::new(Slot {
                 keys: Mutex::new(Arc::new(TenantKeys::new(tenant))),
@@ -376,12 +372,12 @@ impl DataKeys {
     }
 
     pub(super) fn slots(&self) -> Vec<Arc<Slot>> {
-        let slots = self.slots.read().expect("no panic under this lock");
+        let slots = self.slots.read();
         slots.values().cloned().collect()
     }
 
     pub(super) fn forget(&self, tenant: TenantId) {
-        let mut slots = self.slots.write().expect("no panic under this lock");
+        let mut slots = self.slots.write();
         slots.remove(&tenant);
     }
 }
@@ -392,7 +388,7 @@ fn needs_first_key(keys: &TenantKeys) -> bool {
 
 impl Slot {
     pub fn keys(&self) -> Arc<TenantKeys> {
-        Arc::clone(&self.keys.lock().expect("no panic under this lock"))
+        Arc::clone(&self.keys.lock())
     }
 }
 

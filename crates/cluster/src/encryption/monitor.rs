@@ -113,7 +113,7 @@ async fn reload_due(keys: &DataKeys) {
     // The longest waiting come first, so that a round that is cut short starves none.
     due.sort_by_cached_key(|(_, slot)| checked_at(slot));
     let reload = |(reload, slot): (Reload, Arc<Slot>)| async move {
-        *slot.checked_at.lock().expect("no panic under this lock") = Instant::now();
+        *slot.checked_at.lock() = Instant::now();
         slot.is_used.store(false, Ordering::Relaxed);
         if let Err(KeyError::Erased(tenant)) = keys.load(&slot, false, reload).await {
             keys.forget(tenant);
@@ -134,7 +134,7 @@ fn due(slot: &Slot) -> Option<Reload> {
 }
 
 fn checked_at(slot: &Slot) -> Instant {
-    *slot.checked_at.lock().expect("no panic under this lock")
+    *slot.checked_at.lock()
 }
 
 fn report(keys: &DataKeys, found: [&Option<KeyError>; 2], conditions: &Conditions) {

@@ -3,10 +3,10 @@
 //! Routers cannot be queried, so the reports travel with Watch requests and responses, as conditions do.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Mutex;
 use std::time::Duration;
 
 use hikyaku_proto::node as wire;
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 use crate::health::REPORT_LIFETIME;
@@ -21,7 +21,7 @@ pub struct KeyReports(Mutex<BTreeMap<u64, (Instant, wire::KeyReport)>>);
 impl KeyReports {
     /// The processes whose latest Watch request is more recent than `age`.
     pub fn senders_within(&self, age: Duration) -> BTreeSet<u64> {
-        let reports = self.0.lock().expect("no panic under this lock");
+        let reports = self.0.lock();
         let recent = reports.iter().filter(|(_, (at, _))| at.elapsed() < age);
         recent.map(|(node, _)| *node).collect()
     }
@@ -32,7 +32,7 @@ impl KeyReports {
         own: wire::KeyReport,
         request: &wire::WatchRequest,
     ) -> Vec<wire::KeyReport> {
-        let mut reports = self.0.lock().expect("no panic under this lock");
+        let mut reports = self.0.lock();
         if request.progress || reports.len() == REPORTS_MAX {
             reports.retain(|_, (at, _)| at.elapsed() < REPORT_LIFETIME);
         }

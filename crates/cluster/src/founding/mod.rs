@@ -17,12 +17,13 @@ mod members;
 mod rules;
 
 use std::io;
-use std::sync::{Arc, Mutex, OnceLock, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hikyaku_proto::founding as wire;
 use hikyaku_raft::{FoundingCalls, FoundingPeers};
+use hikyaku_tasks::Mutex;
 
 pub use members::{KnownCluster, MemberAddress};
 use members::{PeerAnswer, members_to_wire, stage_to_wire};
@@ -188,7 +189,7 @@ impl Founding {
     /// # Errors
     /// When the volume cannot be written.
     pub fn found_alone(&self) -> io::Result<Result<Founded, AlreadyFounded>> {
-        let mut state = self.state.lock().expect("no panic under this lock");
+        let mut state = self.state.lock();
         let (stage, cluster) = match state.found_alone(self.entropy.draw_u128()) {
             Ok(founded) => founded,
             Err(already) => return Ok(Err(already)),
@@ -264,7 +265,7 @@ impl Founding {
     /// Stores a stage and enters it, unless an operator founded a cluster meanwhile. Returns the stage that
     /// holds now.
     fn store(&self, stage: FoundingStage) -> io::Result<FoundingStage> {
-        let mut state = self.state.lock().expect("no panic under this lock");
+        let mut state = self.state.lock();
         if state.may_enter(&stage) {
             self.volume.store(&stage)?;
             state.enter(stage);
@@ -273,11 +274,11 @@ impl Founding {
     }
 
     fn with<R>(&self, read: impl FnOnce(&FoundingNode) -> R) -> R {
-        read(&self.state.lock().expect("no panic under this lock"))
+        read(&self.state.lock())
     }
 
     fn promise(&self, request: &wire::PromiseRequest) -> Result<u64, String> {
-        let mut state = self.state.lock().expect("no panic under this lock");
+        let mut state = self.state.lock();
         let granted = state.promise(request.founder, &request.peers, request.replication);
         if let Some(stage) = granted.map_err(|refusal| refusal.to_string())? {
             self.volume

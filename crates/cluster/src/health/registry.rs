@@ -4,10 +4,11 @@
 //! relay them to whoever collects the cluster status.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use hikyaku_proto::node as wire;
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 use super::kind::ConditionKind;
@@ -122,7 +123,7 @@ impl Conditions {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        let mut state = self.0.lock().expect("no panic under this lock");
+        let mut state = self.0.lock();
         while let Some((&kind, _)) = state.expiries.iter().find(|(_, at)| **at <= Instant::now()) {
             state.clear(kind);
         }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock};
+use std::sync::{Arc, MutexGuard, OnceLock};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -11,6 +11,7 @@ use futures_util::stream::FuturesUnordered;
 use hikyaku_backoff::Backoff;
 use hikyaku_metadata::{Change, Conditional, IdentityChange, IssuerRecord, KeySource};
 use hikyaku_proto::node as wire;
+use hikyaku_tasks::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tokio::time::{Instant, timeout};
 
@@ -332,7 +333,7 @@ impl Fetcher {
     }
 
     fn tasks(&self) -> MutexGuard<'_, BTreeMap<String, Task>> {
-        self.tasks.lock().expect("no panic under this lock")
+        self.tasks.lock()
     }
 }
 

@@ -4,7 +4,7 @@
 //! until the leader would fetch again.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
@@ -12,6 +12,7 @@ use futures_util::future::{BoxFuture, Shared};
 use hikyaku_backoff::Backoff;
 use hikyaku_metadata::IssuerRecord;
 use hikyaku_proto::node as wire;
+use hikyaku_tasks::Mutex;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::fetcher::{FETCH_TIMEOUT, Fetcher, is_fetched, settings_version};
@@ -81,7 +82,7 @@ impl Issuers {
     }
 
     fn shared_refresh(&self, issuer: &IssuerRecord) -> Shared<BoxFuture<'static, Outcome>> {
-        let mut refreshes = self.refreshes.lock().expect("no panic under this lock");
+        let mut refreshes = self.refreshes.lock();
         let key = settings_version(issuer);
         if let Some(refresh) = refreshes.get(&key).filter(|refresh| refresh.is_current()) {
             return refresh.outcome.clone();

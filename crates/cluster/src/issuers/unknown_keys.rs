@@ -1,10 +1,11 @@
 //! Reports issuers whose tokens all have unknown keys at this process: their keys come from the wrong place.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_metadata::IssuerRecord;
+use hikyaku_tasks::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, sleep};
 
@@ -86,7 +87,7 @@ impl UnknownKeys {
 
     /// Changes the streaks, and the condition with them. Returns how many there are.
     fn update(&self, change: impl FnOnce(&mut BTreeMap<String, Streak>)) -> usize {
-        let mut streaks = self.streaks.lock().expect("no panic under this lock");
+        let mut streaks = self.streaks.lock();
         change(&mut streaks);
         let lasting = streaks.iter().filter(|(_, streak)| {
             streak.rejections >= REJECTIONS_MIN && streak.last - streak.first > REFRESH_INTERVAL

@@ -14,10 +14,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use hikyaku_metadata::TenantId;
 use hikyaku_raft::SHARED_BODY_BYTES;
+use hikyaku_tasks::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
@@ -117,9 +118,8 @@ impl Part {
         }
     }
 
-    // Destructors take this lock, so a poisoned one is used as it is.
     fn usage(&self) -> MutexGuard<'_, Usage> {
-        self.usage.lock().unwrap_or_else(PoisonError::into_inner)
+        self.usage.lock()
     }
 
     /// The free bytes, and how many more bytes are within the holder's share.

@@ -2,9 +2,10 @@
 //! one at a time near the limit.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use hikyaku_metadata::TenantId;
+use hikyaku_tasks::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 
 /// A creation that runs alone takes all of its tenant's permits.
@@ -29,7 +30,7 @@ impl Creations {
         count: impl Fn() -> F,
     ) -> Option<Creation> {
         let semaphore = {
-            let mut tenants = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut tenants = self.0.lock();
             tenants.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
             Arc::clone(
                 tenants

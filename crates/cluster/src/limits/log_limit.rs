@@ -1,10 +1,10 @@
 //! Keeps the warnings that tenants can cause from flooding the log.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 /// A tenant gets so many lines in each period.
@@ -18,7 +18,7 @@ pub struct LogLimit(Mutex<(Option<Instant>, BTreeMap<TenantId, u32>)>);
 impl LogLimit {
     /// Counts a line, and returns whether it may be written.
     pub fn allows(&self, tenant: TenantId) -> bool {
-        let (started, lines) = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let (started, lines) = &mut *self.0.lock();
         if started.is_none_or(|started| started.elapsed() >= PERIOD) {
             (*started, *lines) = (Some(Instant::now()), BTreeMap::new());
         }

@@ -11,9 +11,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use hikyaku_metadata::TenantId;
+use hikyaku_tasks::Mutex;
 
 /// A tenant is large with more than one in this many parts of the budget, which also bounds the number of large tenants.
 const LARGE_PARTS: usize = 128;
@@ -219,9 +220,8 @@ impl MemoryBudget {
         }
     }
 
-    /// Also used while a task unwinds, when another panic would abort the process.
     fn lock(&self) -> MutexGuard<'_, Tenants> {
-        self.tenants.lock().unwrap_or_else(PoisonError::into_inner)
+        self.tenants.lock()
     }
 }
 

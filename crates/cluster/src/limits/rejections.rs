@@ -2,9 +2,9 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 
 use hikyaku_metadata::{Limit, TenantId};
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 /// With more counts, about half are evicted: those that increased longest ago, such as those of deleted tenants.
@@ -18,7 +18,7 @@ impl LimitRejections {
     /// Counts a rejected request or batch entry.
     pub fn count(&self, tenant: TenantId, limit: Limit) {
         let now = Instant::now();
-        let mut counts = self.0.lock().expect("no panic under this lock");
+        let mut counts = self.0.lock();
         let (count, last_at) = counts.entry((tenant, limit)).or_insert((0, now));
         (*count, *last_at) = (*count + 1, now);
         if counts.len() > COUNTS_MAX {
@@ -31,7 +31,7 @@ impl LimitRejections {
 
     /// All counts, starting with the one that increased last.
     pub fn latest_first(&self) -> Vec<(TenantId, Limit, u64)> {
-        let counts = self.0.lock().expect("no panic under this lock").clone();
+        let counts = self.0.lock().clone();
         let mut counts: Vec<_> = counts.into_iter().collect();
         counts.sort_by_key(|(_, (_, last_at))| Reverse(*last_at));
         let counts = counts.into_iter();

@@ -12,7 +12,7 @@ mod topics;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, RwLockWriteGuard};
+use std::sync::{Arc, MutexGuard, RwLockWriteGuard};
 use std::time::Duration;
 
 use hikyaku_metadata::{
@@ -21,6 +21,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{Descriptor, HandleSealer, QueueId};
 use hikyaku_raft::Group;
+use hikyaku_tasks::{Mutex, RwLock};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
@@ -371,19 +372,13 @@ impl Catalogue {
     }
 
     pub(super) fn note_barrier(&self, began_at: Instant) {
-        let mut latest = self
-            .barrier_began_at
-            .lock()
-            .expect("no panic under this lock");
+        let mut latest = self.barrier_began_at.lock();
         *latest = latest.max(Some(began_at));
     }
 
     /// Whether a read barrier has shown that the copy has everything that was committed more than `age` ago.
     pub fn lags_at_most(&self, age: Duration) -> bool {
-        let began_at = *self
-            .barrier_began_at
-            .lock()
-            .expect("no panic under this lock");
+        let began_at = *self.barrier_began_at.lock();
         began_at.is_some_and(|at| at.elapsed() <= age)
     }
 
@@ -526,16 +521,16 @@ impl Catalogue {
     }
 
     fn lost(&self) -> MutexGuard<'_, LostHistory> {
-        self.lost.lock().unwrap_or_else(PoisonError::into_inner)
+        self.lost.lock_ignoring_poison()
     }
 
     /// A panic leaves the revision as it was, so the change is applied again.
     fn write(&self) -> RwLockWriteGuard<'_, CatalogueState> {
-        self.state.write().unwrap_or_else(PoisonError::into_inner)
+        self.state.write_ignoring_poison()
     }
 
     fn read(&self) -> std::sync::RwLockReadGuard<'_, CatalogueState> {
-        self.state.read().unwrap_or_else(PoisonError::into_inner)
+        self.state.read_ignoring_poison()
     }
 }
 

@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Mutex;
 
 use futures_util::future::BoxFuture;
+use hikyaku_tasks::Mutex;
 
 /// Keys and values.
 pub type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
@@ -42,7 +42,7 @@ struct Held {
 
 impl CatalogueCopy for MemoryCopy {
     fn load(&self) -> io::Result<(u64, Pairs)> {
-        let held = self.0.lock().expect("no panic happens under this lock");
+        let held = self.0.lock();
         let pairs = held
             .pairs
             .iter()
@@ -52,7 +52,7 @@ impl CatalogueCopy for MemoryCopy {
     }
 
     fn apply(&self, update: CopyUpdate) -> BoxFuture<'static, io::Result<()>> {
-        let mut held = self.0.lock().expect("no panic happens under this lock");
+        let mut held = self.0.lock();
         if update.replace_all {
             held.pairs.clear();
         }

@@ -4,10 +4,11 @@
 //! each command that creates a queue, so nothing about load is stored.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::MutexGuard;
 
 use hikyaku_metadata::{Command, CreateQueueWithin, Feature, FormatLevel, Hint, PlaceQueue};
 use hikyaku_queue::PartitionId;
+use hikyaku_tasks::Mutex;
 
 /// The crowded partitions, by the node that leads them.
 #[derive(Default)]
@@ -45,6 +46,6 @@ impl CrowdedPartitions {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Vec<PartitionId>>> {
-        self.0.lock().expect("no panic under this lock")
+        self.0.lock()
     }
 }

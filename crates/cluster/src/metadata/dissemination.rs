@@ -6,13 +6,14 @@
 //! follower goes on from what it has.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use hikyaku_metadata::{FormatLevel, GroupKey, Role};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::QueueId;
 use hikyaku_raft::{DiskSpace, RaftNode, space_to_wire, until_tick};
+use hikyaku_tasks::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -288,7 +289,7 @@ impl Dissemination {
     }
 
     fn last_answer(&self, node: u64) -> Option<LastAnswer> {
-        let heard = self.heard.lock().expect("no panic under this lock");
+        let heard = self.heard.lock();
         heard.get(&node).copied()
     }
 
@@ -318,10 +319,7 @@ impl Dissemination {
                         at: Instant::now(),
                         known_formats: answer.known_formats,
                     };
-                    self.heard
-                        .lock()
-                        .expect("no panic under this lock")
-                        .insert(node, heard);
+                    self.heard.lock().insert(node, heard);
                     self.view.catalogue.formats_raised(answer.formats);
                     self.hear(node, &answer.led);
                     if let Some(page) = answer.catalogue

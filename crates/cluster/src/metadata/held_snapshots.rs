@@ -1,9 +1,10 @@
 //! Snapshots that a backup is reading page by page.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::MutexGuard;
 
 use bytes::Bytes;
+use hikyaku_tasks::Mutex;
 
 /// The most snapshots in memory: those of two backups. An abandoned one stays until later ones displace it.
 const HELD_MAX: usize = 2;
@@ -53,7 +54,7 @@ impl HeldSnapshots {
     }
 
     fn held(&self) -> MutexGuard<'_, VecDeque<(Key, Bytes)>> {
-        self.0.lock().expect("no panic under this lock")
+        self.0.lock()
     }
 }
 

@@ -3,11 +3,12 @@
 //! A replica cannot tell a restart from a restore of an older disk image. If it gave out an id that a partition or a
 //! router still knows, the new queue's owner would read the old queue's messages.
 
+use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, OnceLock};
 
 use hikyaku_metadata::{Command, FormatLevel, Metadata};
 use hikyaku_queue::QueueId;
+use hikyaku_tasks::Mutex;
 
 /// Closed at startup; `controller/reconciler.rs` opens it.
 #[derive(Default)]
@@ -32,12 +33,12 @@ impl QueueIdFence {
 
     /// Records that the ids of all partitions were observed in this incarnation; `None` closes the fence.
     pub fn set_verified(&self, incarnation: Option<u64>) {
-        *self.verified.lock().expect("no panic under this lock") = incarnation;
+        *self.verified.lock() = incarnation;
     }
 
     /// Whether the ids of all partitions were observed.
     pub fn is_verified(&self, metadata: &Metadata) -> bool {
-        *self.verified.lock().expect("no panic under this lock") == Some(metadata.incarnation())
+        *self.verified.lock() == Some(metadata.incarnation())
     }
 
     /// Whether the next queue id is unused.

@@ -4,11 +4,12 @@
 //! A read may only use a request that was sent after the read began. So all reads that arrive while a request
 //! is under way share the next one.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex};
 
 use futures_util::FutureExt;
 use futures_util::future::{BoxFuture, Shared};
+use hikyaku_tasks::Mutex;
 
 /// One request, with the committed index if the leader answered.
 pub type BarrierRequest = Shared<BoxFuture<'static, Option<u64>>>;
@@ -27,7 +28,7 @@ impl ReadBarriers {
     /// Joins the first request that is sent after this call. `ask` makes the request, and does nothing until
     /// it is polled. Every waiting read polls it, so it ends even if some of them are cancelled.
     pub fn join(&self, ask: BoxFuture<'static, Option<u64>>) -> BarrierRequest {
-        let mut latest = self.0.lock().expect("no panic under this lock");
+        let mut latest = self.0.lock();
         if let Some(next) = &*latest
             && !next.began.load(Ordering::SeqCst)
         {

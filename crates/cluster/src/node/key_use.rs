@@ -4,10 +4,11 @@
 //! every 15 minutes. Uses that are pending when the process stops are lost.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use hikyaku_metadata::{KEY_USES_PER_COMMAND_MAX, RecordKeyUse};
+use hikyaku_tasks::Mutex;
 use tokio::sync::Notify;
 
 use crate::metadata::control_plane::ControlPlane;
@@ -24,7 +25,7 @@ pub(super) struct KeyUse {
 
 impl KeyUse {
     fn pending(&self) -> MutexGuard<'_, BTreeSet<String>> {
-        self.pending.lock().expect("no panic under this lock")
+        self.pending.lock()
     }
 
     pub(super) fn add(&self, key: &str) {

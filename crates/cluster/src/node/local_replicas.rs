@@ -424,9 +424,9 @@ impl LocalReplicas {
         };
         let restart = (parts.clone(), Arc::clone(route));
         // The first is started here, so that the handle exists when this returns.
-        let first = std::sync::Mutex::new(Some(LeaderTask::new(parts, route)));
+        let first = hikyaku_tasks::Mutex::new(Some(LeaderTask::new(parts, route)));
         let run = move |(parts, route): (LeaderTaskParts, Arc<GroupRoute<_>>)| {
-            let first = first.lock().expect("no panic under this lock").take();
+            let first = first.lock().take();
             first
                 .unwrap_or_else(|| LeaderTask::new(parts, &route))
                 .run()

@@ -26,14 +26,14 @@ mod zone_monitor;
 
 pub use settings::{NodeParts, NodeSettings, StartError};
 
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex};
 
 use crate::limits::creations::Creations;
 use crate::queue_reports::QueueReports;
 use hikyaku_metadata::{JoinNode, JoinNodeError};
 use hikyaku_raft::{DiskSpace, RaftNode};
-use hikyaku_tasks::Task;
+use hikyaku_tasks::{Mutex, Task};
 use tokio::sync::watch;
 
 use crate::health::Conditions;

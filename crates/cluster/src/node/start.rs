@@ -1,11 +1,11 @@
 //! Starts a node: opens its replicas and begins the tasks around them.
 
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Weak};
 
 use futures_util::future::BoxFuture;
 use hikyaku_queue::PartitionId;
 use hikyaku_raft::{Peers, RaftNode};
-use hikyaku_tasks::Task;
+use hikyaku_tasks::{Mutex, Task};
 use tokio::sync::{mpsc, watch};
 
 use super::Node;
@@ -194,17 +194,12 @@ impl Node {
         if fetcher.set_client(client) {
             let (supervisor, unknown_keys) =
                 (self.supervisor(), Arc::clone(&self.issuers.unknown_keys));
-            self.tasks
-                .lock()
-                .expect("no panic under this lock")
-                .extend([
-                    supervisor.spawn_restarting("issuer_keys", fetcher, Fetcher::run),
-                    supervisor.spawn_restarting(
-                        "unknown_issuer_keys",
-                        unknown_keys,
-                        async |keys| keys.expire().await,
-                    ),
-                ]);
+            self.tasks.lock().extend([
+                supervisor.spawn_restarting("issuer_keys", fetcher, Fetcher::run),
+                supervisor.spawn_restarting("unknown_issuer_keys", unknown_keys, async |keys| {
+                    keys.expire().await
+                }),
+            ]);
         }
     }
 

@@ -25,7 +25,7 @@ impl Node {
         }
         self.stop.send_replace(true);
         self.returns.lock().await.join().await;
-        let tasks = std::mem::take(&mut *self.tasks.lock().expect("no panic under this lock"));
+        let tasks = std::mem::take(&mut *self.tasks.lock());
         Task::stop_all(tasks).await;
         if let Some(local_replicas) = &self.local_replicas {
             local_replicas.close_all().await;

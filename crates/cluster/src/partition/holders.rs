@@ -4,10 +4,11 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::MutexGuard;
 
 use hikyaku_metadata::TenantId;
 use hikyaku_queue::{DeadLetterMove, Delivery, Name, QueueId};
+use hikyaku_tasks::Mutex;
 
 use crate::consumer::Consumer;
 use crate::consumption::keep_first_of_each_tenant;
@@ -135,7 +136,7 @@ impl Holders {
 }
 
 fn lock(holders: &Mutex<Vec<Holder>>) -> MutexGuard<'_, Vec<Holder>> {
-    holders.lock().expect("no panic under this lock")
+    holders.lock()
 }
 
 #[cfg(test)]

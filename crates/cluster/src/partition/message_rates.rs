@@ -5,10 +5,11 @@
 //! [`PERIODS`]. They belong to the leader and are not stored: a new leader begins at zero.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use hikyaku_queue::QueueId;
+use hikyaku_tasks::Mutex;
 
 use crate::consumption::Outcomes;
 
@@ -91,7 +92,7 @@ impl LatestRates {
     }
 
     fn lock(&self) -> MutexGuard<'_, Latest> {
-        self.0.lock().expect("no panic under this lock")
+        self.0.lock()
     }
 }
 

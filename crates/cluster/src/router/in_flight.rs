@@ -5,10 +5,10 @@
 //! that second. The others use the sum before.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use hikyaku_queue::QueueId;
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 /// How long a sum is used.
@@ -31,7 +31,7 @@ impl InFlight {
     /// The latest sum, if it is fresh or another caller is asking for a new one. `None` makes this caller the
     /// one that asks.
     pub fn known(&self, queue: QueueId, now: Instant) -> Option<u64> {
-        let mut sums = self.0.lock().expect("no panic under this lock");
+        let mut sums = self.0.lock();
         let before = sums.get(&queue).copied();
         if let Some(sum) = before.filter(|sum| now < sum.asked_at + MAX_AGE) {
             return Some(sum.messages);
@@ -49,7 +49,7 @@ impl InFlight {
 
     /// Keeps a new sum.
     pub fn update(&self, queue: QueueId, messages: u64) {
-        let mut sums = self.0.lock().expect("no panic under this lock");
+        let mut sums = self.0.lock();
         if let Some(sum) = sums.get_mut(&queue) {
             sum.messages = messages;
         }
@@ -82,7 +82,7 @@ mod tests {
         }
         let later = now + MAX_AGE;
         assert_eq!(sums.known(QUEUE, later), None);
-        let kept = sums.0.lock().expect("no panic under this lock").len();
+        let kept = sums.0.lock().len();
         assert_eq!(kept, 1);
     }
 }

@@ -3,11 +3,12 @@
 //! A group with a replica here is known from that replica. Of the others, the leaders tell every node that
 //! follows them (see `metadata/dissemination.rs`). Routers use this table alone.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, RwLock};
 use std::time::Duration;
 
 use hikyaku_raft::{DatedTime, Group, GroupClock, Leadership, Machine};
+use hikyaku_tasks::RwLock;
 use tokio::sync::watch;
 
 use crate::clock::LogClock;
@@ -114,7 +115,7 @@ impl<H: Clone> GroupRoute<H> {
 
     /// Sets or removes the replica here.
     pub fn set_replica(&self, replica: Option<H>) {
-        *self.replica.write().expect("no panic under this lock") = replica;
+        *self.replica.write() = replica;
     }
 
     /// Learns from the replica here who leads, until the replica is closed. Nodes that follow this one are
@@ -184,7 +185,7 @@ impl<H: Clone> GroupRoute<H> {
     }
 
     fn read(&self) -> std::sync::RwLockReadGuard<'_, Option<H>> {
-        self.replica.read().expect("no panic under this lock")
+        self.replica.read()
     }
 }
 

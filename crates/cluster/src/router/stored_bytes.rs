@@ -10,13 +10,14 @@
 //! The partitions of a new leader may be missing for a moment, which admits too much rather than too little.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_metadata::TenantId;
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{PartitionId, QueueId};
+use hikyaku_tasks::Mutex;
 use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
@@ -149,7 +150,7 @@ impl Drop for Reservation<'_> {
 
 impl StoredBytes {
     fn lock(&self) -> MutexGuard<'_, Sums> {
-        self.sums.lock().expect("no panic under this lock")
+        self.sums.lock()
     }
 
     /// Makes the sums recent. One caller a second asks the leaders; the others wait for it only after an idle period.

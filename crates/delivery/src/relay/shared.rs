@@ -1,11 +1,12 @@
 //! The state that the relays of a node share with publishers and the metrics.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::MutexGuard;
 
 use hikyaku_cluster::PartitionHandle;
 use hikyaku_cluster::extension::StoredBytes;
 use hikyaku_queue::{DeliveryCounts, Destination, PartitionId};
+use hikyaku_tasks::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
 /// The bytes that a node has in progress for one destination partition, so that a stalled one holds little memory.
@@ -64,13 +65,13 @@ impl Relays {
 
     /// The counts of this process.
     pub fn counts(&self) -> MutexGuard<'_, TopicCounts> {
-        self.counts.lock().expect("no panic under this lock")
+        self.counts.lock()
     }
 }
 
 impl PartitionRelay {
     pub(super) fn taken(&self) -> MutexGuard<'_, BTreeMap<Destination, u64>> {
-        self.taken.lock().expect("no panic under this lock")
+        self.taken.lock()
     }
 
     pub(super) fn taken_by(&self, destination: Destination) -> u64 {

@@ -4,11 +4,12 @@
 //! timers fire and the job can be cancelled. No tenant has more jobs in line than there are slots, so tenants take turns.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use hikyaku_cluster::Node;
 use hikyaku_metadata::TenantId;
+use hikyaku_tasks::Mutex;
 use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::yield_now;
@@ -36,7 +37,7 @@ pub(super) struct TenantSlots(Mutex<HashMap<TenantId, Arc<Semaphore>>>);
 
 impl TenantSlots {
     pub fn of(&self, tenant: TenantId) -> Arc<Semaphore> {
-        let mut tenants = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut tenants = self.0.lock();
         if !tenants.contains_key(&tenant) {
             tenants.retain(|_, own| Arc::strong_count(own) > 1);
         }
@@ -117,11 +118,11 @@ mod tests {
     async fn order_of(tenants: &[TenantId], is_contended: bool) -> Vec<usize> {
         let (slots, order) = (CpuSlots::default(), &Mutex::new(Vec::new()));
         let jobs = tenants.iter().enumerate().map(|(job, tenant)| {
-            let step = move |_| order.lock().unwrap().push(job);
+            let step = move |_| order.lock().push(job);
             slots.run_in_slices(*tenant, is_contended, Duration::ZERO, 2, step)
         });
         join_all(jobs).await;
-        order.lock().unwrap().clone()
+        order.lock().clone()
     }
 
     #[tokio::test(crate = "seeded")]

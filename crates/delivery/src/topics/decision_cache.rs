@@ -5,11 +5,12 @@
 
 use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use hikyaku_aws::policy::{Decision, steps_on_this_thread};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::QueueId;
+use hikyaku_tasks::Mutex;
 
 /// A decision of fewer steps is not cached. A usual policy takes less than a thousand.
 const CACHED_STEPS_MIN: u64 = 20_000;
@@ -51,7 +52,7 @@ impl DecisionCache {
         let steps_before = steps_on_this_thread();
         let decision = decide();
         if steps_on_this_thread() - steps_before >= CACHED_STEPS_MIN {
-            let mut entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut entries = self.entries.lock_ignoring_poison();
             if self.second.swap(second, Ordering::Relaxed) != second {
                 entries.clear();
             }
@@ -76,7 +77,7 @@ impl DecisionCache {
         if self.second.load(Ordering::Relaxed) != second {
             return None;
         }
-        let entries = self.entries.lock().unwrap_or_else(PoisonError::into_inner);
+        let entries = self.entries.lock_ignoring_poison();
         let entry = entries.get(&queue.descriptor.id)?.get(&key())?;
         let is_current = self.second.load(Ordering::Relaxed) == second
             && std::ptr::eq(entry.queue.as_ptr(), Arc::as_ptr(queue));

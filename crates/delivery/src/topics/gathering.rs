@@ -5,10 +5,11 @@
 //! is stored while the other is signed. A publish with at most one behind it waits for nothing.
 
 use std::collections::HashMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
+use hikyaku_tasks::Mutex;
 use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
@@ -57,9 +58,8 @@ impl Gathering {
         }
     }
 
-    // A destructor takes this lock, so a poisoned one is used as it is.
     fn lines(&self) -> MutexGuard<'_, HashMap<TenantId, Line>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

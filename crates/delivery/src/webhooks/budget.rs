@@ -15,9 +15,10 @@ mod tests;
 mod wait_queue;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use hikyaku_metadata::TenantId;
+use hikyaku_tasks::Mutex;
 use tokio::sync::oneshot;
 
 use self::wait_queue::{WaitQueue, Waiter};
@@ -131,9 +132,8 @@ impl Budget {
         }
     }
 
-    // Destructors take this lock, so a poisoned one is used as it is.
     fn state(&self) -> MutexGuard<'_, State> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

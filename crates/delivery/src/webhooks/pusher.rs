@@ -3,7 +3,7 @@
 mod intake;
 
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -14,6 +14,7 @@ use hikyaku_sns::delivery_policy::DeliveryPolicy;
 use hikyaku_sns::webhook::WebhookRequest;
 use hikyaku_sqs::message::options::of_delivered;
 use hikyaku_sqs::message::stored::MessageId;
+use hikyaku_tasks::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
@@ -285,11 +286,11 @@ impl Pusher {
     }
 
     fn last_failure(&self) -> MutexGuard<'_, Option<String>> {
-        self.last_failure.lock().expect("no panic under this lock")
+        self.last_failure.lock()
     }
 
     fn unreported(&self) -> MutexGuard<'_, Report> {
-        self.unreported.lock().expect("no panic under this lock")
+        self.unreported.lock()
     }
 
     /// Statistics are best effort: a report that fails is not repeated.

@@ -1,10 +1,11 @@
 //! The principals of stored access keys that have a policy, with that policy parsed once for all requests.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use hikyaku_aws::policy::{IdentityPolicy, PolicyFault, Principal};
 use hikyaku_metadata::TenantId;
+use hikyaku_tasks::Mutex;
 
 use crate::auth::tenant::Tenant;
 
@@ -20,7 +21,7 @@ pub(super) struct KeyUsers(Mutex<Users>);
 
 impl KeyUsers {
     fn lock(&self) -> MutexGuard<'_, Users> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock_ignoring_poison()
     }
 
     /// The user of a key. `None` if this release cannot read the policy, in which case the key must be rejected.

@@ -4,7 +4,7 @@
 //! periodically instead. Without the cache a request costs about as much as one with a stored key.
 
 use std::collections::HashMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use hikyaku_aws::error::AwsError;
@@ -14,6 +14,7 @@ use hikyaku_aws::sigv4::refusal::Refusal;
 use hikyaku_cluster::Node;
 use hikyaku_identity::{Session, principal_id};
 use hikyaku_metadata::{IamRoleRecord, SealingKeys, TenantId, TenantState};
+use hikyaku_tasks::Mutex;
 use tokio::time::timeout;
 
 use crate::auth::key_holder::{KeyError, KeyHolder};
@@ -121,7 +122,7 @@ impl Sessions {
     }
 
     fn lock(&self) -> MutexGuard<'_, Cache> {
-        self.cache.lock().unwrap_or_else(PoisonError::into_inner)
+        self.cache.lock_ignoring_poison()
     }
 }
 

@@ -1,7 +1,7 @@
 //! Requests of operators, who act as the root of any tenant and need none of its keys.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use hikyaku_admin_api::buses::BusSummary;
@@ -10,6 +10,7 @@ use hikyaku_admin_api::{QueueRequest, QueueResponse};
 use hikyaku_aws::protocol::Protocol;
 use hikyaku_cluster::Turn;
 use hikyaku_metadata::{QueueRecord, TenantId};
+use hikyaku_tasks::Mutex;
 
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 use tokio::sync::watch;

@@ -8,10 +8,9 @@
 
 use std::future::Future;
 use std::pin::pin;
-use std::sync::Mutex;
 
 use bytes::{Bytes, BytesMut};
-use hikyaku_tasks::when_woken;
+use hikyaku_tasks::{Mutex, when_woken};
 use http::header::{CONNECTION, HeaderValue};
 use http::request::Parts;
 use http_body_util::{BodyExt, Full};
@@ -143,7 +142,7 @@ struct RunningRequest<'a, F> {
 impl<F> Drop for RunningRequest<'_, F> {
     fn drop(&mut self) {
         if self.phase.must_finish() {
-            *self.interrupted.lock().expect("no panic under this lock") = self.answer.take();
+            *self.interrupted.lock() = self.answer.take();
         }
     }
 }
@@ -243,7 +242,7 @@ where
             None => is_finished = false,
         }
     }
-    let request = interrupted.lock().expect("no panic under this lock").take();
+    let request = interrupted.lock().take();
     if let Some(request) = request {
         let drained = async {
             stop.wait_for(|stop| *stop).await.ok();

@@ -16,10 +16,11 @@ use std::future::{Future, poll_fn};
 use std::io;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use hikyaku_tasks::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
 
@@ -178,10 +179,8 @@ impl Phase {
         counted.map_err(io::Error::other)
     }
 
-    // A panic cannot leave this half changed, so a poisoned lock is used as it is.
     fn pre_auth(&self) -> MutexGuard<'_, PreAuthState> {
-        let pre_auth = self.0.pre_auth.lock();
-        pre_auth.unwrap_or_else(PoisonError::into_inner)
+        self.0.pre_auth.lock()
     }
 
     // Only the connection's task changes the phase, so load and store need not be atomic together.

@@ -7,9 +7,10 @@
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use hikyaku_metadata::TenantId;
+use hikyaku_tasks::Mutex;
 use tokio::sync::watch;
 
 use crate::config::GatewayLimits;
@@ -159,9 +160,8 @@ impl ConnectionLimits {
         self.open().closing >= CLOSING_MAX
     }
 
-    // A panic cannot leave the counts half changed, so a poisoned lock is used as it is.
     fn open(&self) -> MutexGuard<'_, Open> {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner)
+        self.open.lock()
     }
 }
 
@@ -279,12 +279,12 @@ impl CountedConnection {
 
     /// The tenant that last authenticated on this connection, or [`TenantId::NONE`].
     pub(crate) fn tenant(&self) -> TenantId {
-        *self.tenant.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.tenant.lock()
     }
 
     /// Counts this connection as that of a tenant that has authenticated on it.
     pub(crate) fn attribute_to(&self, tenant: TenantId) {
-        let mut current = self.tenant.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.tenant.lock();
         if *current == tenant {
             return;
         }

@@ -6,10 +6,10 @@
 
 use std::collections::HashMap;
 use std::num::NonZeroU32;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 /// The size of the bucket: a tenant may make this much time's worth of requests at once.
@@ -63,7 +63,7 @@ impl RequestRates {
             return Ok(());
         };
         let spacing = Duration::from_secs(1) / per_second;
-        let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut buckets = self.buckets.lock();
         let in_time = buckets.of(tenant, now);
         let next = (*in_time).max(now) + spacing;
         if next > now + BURST {
@@ -76,7 +76,7 @@ impl RequestRates {
     /// Counts an admitted request as so many more, even beyond the burst.
     pub(crate) fn charge(&self, tenant: TenantId, requests: u64, now: Instant) {
         if let Some(per_second) = self.per_second {
-            let mut buckets = self.buckets.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut buckets = self.buckets.lock();
             let in_time = buckets.of(tenant, now);
             *in_time = (*in_time).max(now) + Duration::from_secs(requests) / per_second.get();
         }
@@ -124,7 +124,7 @@ mod tests {
         request_rates.charge(tenant(2), 3_600, start);
         let later = start + super::EVICTION_INTERVAL;
         assert!(request_rates.count(tenant(2), later).is_err());
-        assert_eq!(request_rates.buckets.lock().unwrap().in_time.len(), 1);
+        assert_eq!(request_rates.buckets.lock().in_time.len(), 1);
     }
 
     #[test]

@@ -1,9 +1,10 @@
 //! Counts token exchanges: for metrics, and to bound what a flood adds to the server log and the audit log.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use hikyaku_prometheus::write_metrics;
+use hikyaku_tasks::Mutex;
 
 /// The rejections for one reason that are logged in a minute.
 const LOGGED_PER_MINUTE: u64 = 20;
@@ -58,7 +59,7 @@ impl ExchangeMetrics {
     }
 
     fn lock(&self) -> MutexGuard<'_, Counts> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

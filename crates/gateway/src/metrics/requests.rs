@@ -2,11 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
-use std::sync::Mutex;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use hikyaku_prometheus::write_family;
+use hikyaku_tasks::Mutex;
 
 use crate::action_label::ActionLabel;
 
@@ -82,7 +82,7 @@ impl RequestMetrics {
             (action, error) => {
                 let action = action.map_or(UNKNOWN_ACTION, |it| it.name);
                 let code = error.unwrap_or(SUCCESS);
-                let mut failed = self.failed.lock().expect("no panic under this lock");
+                let mut failed = self.failed.lock();
                 *failed.entry((action, code)).or_default() += 1;
             }
         }
@@ -100,10 +100,7 @@ impl RequestMetrics {
 
     /// Counts a failed entry of a batch that succeeded as a whole.
     pub(crate) fn count_failed_entry(&self, action: &'static str, code: &'static str) {
-        let mut counts = self
-            .failed_entries
-            .lock()
-            .expect("no panic under this lock");
+        let mut counts = self.failed_entries.lock();
         *counts.entry((action, code)).or_default() += 1;
     }
 
@@ -123,7 +120,7 @@ impl RequestMetrics {
             ((action.name, SUCCESS), count)
         });
         let succeeded = succeeded.filter(|(_, count)| *count > 0);
-        let failed = self.failed.lock().expect("no panic under this lock");
+        let failed = self.failed.lock();
         let failed = failed.iter().map(|(labels, count)| (*labels, *count));
         let name = "hikyaku_requests_total";
         let help = "Completed requests, by action and error code.";
@@ -133,7 +130,6 @@ impl RequestMetrics {
 
     fn write_failed_entries(&self, page: &mut String) {
         let counts = self.failed_entries.lock();
-        let counts = counts.expect("no panic under this lock");
         let counts = counts.iter().map(|(labels, count)| (*labels, *count));
         let name = "hikyaku_batch_entries_failed_total";
         let help = "Failed entries of successful batch requests, by action and error code.";

@@ -6,9 +6,10 @@
 //! Two replicas whose pre-votes cross would both become candidates and split the vote. So the one with the higher id yields.
 
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 use crate::config::FLUSH_TIMEOUT;
@@ -55,8 +56,7 @@ impl ElectionHold {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
-        // One value, replaced in one step.
-        self.until.lock().unwrap_or_else(PoisonError::into_inner)
+        self.until.lock()
     }
 }
 

@@ -9,10 +9,11 @@
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt, stream};
 use hikyaku_storage::{self as storage, BodyName, GroupLog, ReadError, Work};
+use hikyaku_tasks::Mutex;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
@@ -59,8 +60,7 @@ impl LogStore {
 
     /// The damaged bodies for which the last read failed; none after any other failure.
     pub fn missing_bodies(&self) -> Vec<BodyName> {
-        let missing = self.missing.lock();
-        missing.unwrap_or_else(PoisonError::into_inner).clone()
+        self.missing.lock().clone()
     }
 
     /// Entries from the start of `range`, at most about `max_bytes` of them.
@@ -118,7 +118,7 @@ impl LogStore {
             }) => ordinals.iter().map(|it| (*entry, *it)).collect(),
             Ok(_) | Err(_) => Vec::new(),
         };
-        *self.missing.lock().unwrap_or_else(PoisonError::into_inner) = missing;
+        *self.missing.lock() = missing;
     }
 
     fn bounds(&self, range: &impl RangeBounds<u64>) -> Range<u64> {

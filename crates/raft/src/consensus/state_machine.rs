@@ -5,6 +5,14 @@
 //! all four at the same entry. It is held for one entry, or for [`Machine::capture`], and
 //! never across an await.
 
+#![cfg_attr(
+    not(test),
+    expect(
+        clippy::disallowed_methods,
+        reason = "reopening the group replaces a poisoned machine, and spares the other groups"
+    )
+)]
+
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
 use std::sync::atomic::{AtomicBool, Ordering};

@@ -1,8 +1,9 @@
 //! The groups of this node by id.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, RwLock};
+use std::sync::Arc;
 
+use hikyaku_tasks::RwLock;
 use tokio::sync::Notify;
 
 use crate::group::GroupCore;
@@ -27,10 +28,7 @@ pub enum NoSuchReplica {
 
 impl Directory {
     pub fn insert(&self, group: Arc<GroupCore>) {
-        self.groups
-            .write()
-            .expect("no panic happens under this lock")
-            .insert(group.id, group);
+        self.groups.write().insert(group.id, group);
         self.wake_checker();
     }
 
@@ -45,36 +43,22 @@ impl Directory {
     }
 
     pub fn remove(&self, group: u64) -> Option<Arc<GroupCore>> {
-        self.groups
-            .write()
-            .expect("no panic happens under this lock")
-            .remove(&group)
+        self.groups.write().remove(&group)
     }
 
     pub fn all(&self) -> Vec<Arc<GroupCore>> {
-        self.groups
-            .read()
-            .expect("no panic happens under this lock")
-            .values()
-            .cloned()
-            .collect()
+        self.groups.read().values().cloned().collect()
     }
 
     /// The replica of a group, whichever it is.
     pub fn group(&self, group: u64) -> Option<Arc<GroupCore>> {
-        let groups = self
-            .groups
-            .read()
-            .expect("no panic happens under this lock");
+        let groups = self.groups.read();
         groups.get(&group).cloned()
     }
 
     /// The replica that a request of another one is for, if it takes part in its group.
     pub fn get(&self, group: u64, replica: u64) -> Result<Arc<GroupCore>, NoSuchReplica> {
-        let groups = self
-            .groups
-            .read()
-            .expect("no panic happens under this lock");
+        let groups = self.groups.read();
         let core = groups.get(&group).ok_or(NoSuchReplica::Group(group))?;
         if core.replica != replica {
             return Err(NoSuchReplica::Replica {

@@ -2,9 +2,10 @@
 //!
 //! openraft does not know: most heartbeats never reach its core (`transport::heartbeat_answers`).
 
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 use crate::config::FLUSH_TIMEOUT;
@@ -82,6 +83,6 @@ impl LeaderContact {
 
     fn lock(&self) -> MutexGuard<'_, Contact> {
         // Each field is valid by itself.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }

@@ -15,13 +15,14 @@ pub mod repair;
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, RwLock};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_storage::{BodyName, GroupLog, LogId, ReadError, Work};
+use hikyaku_tasks::RwLock;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{
     ClientWriteError, Fatal, InitializeError, LinearizableReadError, RaftError,
@@ -205,10 +206,7 @@ pub struct GroupCore {
 
 impl GroupCore {
     pub fn raft(&self) -> Raft {
-        self.raft
-            .read()
-            .expect("no panic happens under this lock")
-            .clone()
+        self.raft.read().clone()
     }
 
     /// Whether this replica leads its group.
@@ -233,7 +231,7 @@ impl GroupCore {
 
     /// Puts a freshly opened core in the place of one that died.
     pub fn replace(&self, raft: Raft) {
-        *self.raft.write().expect("no panic happens under this lock") = raft;
+        *self.raft.write() = raft;
     }
 }
 

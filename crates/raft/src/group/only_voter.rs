@@ -6,9 +6,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use hikyaku_storage::{GroupLog, Work};
+use hikyaku_tasks::Mutex;
 use openraft::EntryPayload;
 use tokio::sync::oneshot;
 
@@ -72,8 +73,7 @@ impl AloneOrder {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Order>> {
-        // One value, replaced in one step.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

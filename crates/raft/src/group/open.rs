@@ -6,12 +6,12 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::{Arc, Mutex, MutexGuard, RwLock};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hikyaku_storage::{BodyName, ClaimError, GroupId, Log, Work};
-use hikyaku_tasks::Task;
+use hikyaku_tasks::{Mutex, RwLock, Task};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Config, ServerState};
 use tokio::sync::watch;
@@ -227,7 +227,7 @@ impl Hosting {
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no panic happens under this lock")
+    mutex.lock()
 }
 
 /// The place of a group that is being opened; given back if that fails.

@@ -2,7 +2,9 @@
 //! `space_rules`.
 
 use std::collections::BTreeSet;
-use std::sync::{PoisonError, RwLock, RwLockReadGuard};
+use std::sync::RwLockReadGuard;
+
+use hikyaku_tasks::RwLock;
 
 use crate::transport::memory_pressure::MemoryPressure;
 
@@ -25,7 +27,7 @@ pub struct Spaces {
 
 impl GroupSpace {
     fn now(&self) -> RwLockReadGuard<'_, Spaces> {
-        self.0.read().unwrap_or_else(PoisonError::into_inner)
+        self.0.read()
     }
 
     pub fn refuses_messages(&self) -> bool {
@@ -59,6 +61,6 @@ impl GroupSpace {
     }
 
     pub fn set(&self, spaces: Spaces) {
-        *self.0.write().unwrap_or_else(PoisonError::into_inner) = spaces;
+        *self.0.write() = spaces;
     }
 }

@@ -1,10 +1,11 @@
 //! Whether a replica takes part in its group: not before its log is known to have all that it confirmed.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use hikyaku_proto::node::hosted_replica::Standing as Wire;
 use hikyaku_storage::LogId;
+use hikyaku_tasks::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -100,13 +101,12 @@ impl Participation {
     }
 
     fn reported(&self) -> MutexGuard<'_, Option<(LogId, Instant)>> {
-        let mut reported = self.reported.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut reported = self.reported.lock();
         reported.take_if(|(_, at)| at.elapsed() >= REPORT_LIFETIME);
         reported
     }
 
     fn lock(&self) -> MutexGuard<'_, CopyStatus> {
-        // One value, replaced in one step.
-        self.status.lock().unwrap_or_else(PoisonError::into_inner)
+        self.status.lock()
     }
 }

@@ -2,10 +2,11 @@
 //! the local replicas that must not vote.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use hikyaku_proto::node as wire;
 use hikyaku_storage::{GroupId, Log, Work};
+use hikyaku_tasks::Mutex;
 use prost::Message;
 
 use super::participation::CopyStatus;
@@ -179,8 +180,7 @@ impl RememberedReplicas {
     }
 
     fn lock(&self) -> MutexGuard<'_, Known> {
-        // Each change is one step.
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock()
     }
 }
 

@@ -3,7 +3,9 @@
 //! openraft keeps one link for all attempts to send a snapshot to a replica. It drops the link when the snapshot is
 //! installed or no longer needed, and the link's failure disappears with it.
 
-use std::sync::{Arc, Mutex, MutexGuard, Weak};
+use std::sync::{Arc, MutexGuard, Weak};
+
+use hikyaku_tasks::Mutex;
 
 /// Consecutive failures after which a snapshot is reported. Fewer are normal while the receiver opens its replica.
 const REPORTED_FROM: u32 = 3;
@@ -49,6 +51,6 @@ impl Failures {
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<Weak<SnapshotFailure>>> {
-        self.all.lock().expect("no panic happens under this lock")
+        self.all.lock()
     }
 }

@@ -5,9 +5,10 @@
 //! another: it takes three to say which is wrong.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 /// How long a reading counts.
@@ -90,9 +91,7 @@ impl Clocks {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Reading>> {
-        self.readings
-            .lock()
-            .expect("no panic happens under this lock")
+        self.readings.lock()
     }
 }
 

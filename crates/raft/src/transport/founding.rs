@@ -5,13 +5,14 @@
 
 use std::collections::BTreeMap;
 use std::future::Future;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hikyaku_proto::founding as wire;
 use hikyaku_proto::founding::founding_client::FoundingClient;
 use hikyaku_proto::founding::founding_server::{Founding as FoundingRpc, FoundingServer};
+use hikyaku_tasks::Mutex;
 use hyper_util::rt::TokioIo;
 use tonic::codegen::http::Uri;
 use tonic::transport::Channel;
@@ -76,7 +77,7 @@ impl FoundingPeers {
     }
 
     fn client(&self, address: &str) -> FoundingClient<Channel> {
-        let mut channels = self.channels.lock().expect("no panic under this lock");
+        let mut channels = self.channels.lock();
         let channel = channels.entry(address.to_owned()).or_insert_with(|| {
             let (net, address) = (Arc::clone(&self.net), address.to_owned());
             let connector = tower::service_fn(move |_: Uri| {

@@ -11,10 +11,11 @@
 //! confirms nothing new is answered from here, too, when the disk is slow.
 
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use hikyaku_storage::{GroupLog, GroupState};
+use hikyaku_tasks::Mutex;
 use openraft::errors::RaftError;
 use openraft::raft::{AppendEntriesRequest, AppendResult};
 use tokio::time::Instant;
@@ -71,8 +72,7 @@ impl Confirmed {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Known>> {
-        // One value, replaced in one step.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

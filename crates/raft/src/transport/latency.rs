@@ -4,9 +4,10 @@
 //! and replacing them takes more round trips of the same length.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 /// How long a round trip counts.
@@ -79,7 +80,7 @@ impl Latency {
 
     fn lock(&self) -> MutexGuard<'_, Observed> {
         // Each field is valid by itself.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

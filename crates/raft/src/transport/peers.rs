@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, Weak};
+use std::sync::{Arc, MutexGuard, OnceLock, Weak};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hikyaku_storage::DiskSpace;
-use hikyaku_tasks::Supervisor;
+use hikyaku_tasks::{Mutex, Supervisor};
 use hyper_util::rt::TokioIo;
 use tokio::sync::{Semaphore, mpsc, watch};
 use tokio::time::Instant;
@@ -561,15 +561,11 @@ impl Peers {
 
     /// What is known of the processes of other nodes.
     pub(super) fn processes(&self) -> MutexGuard<'_, Processes> {
-        let processes = self.0.processes.lock();
-        processes.expect("no panic happens under this lock")
+        self.0.processes.lock()
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Peer>> {
-        self.0
-            .known
-            .lock()
-            .expect("no panic happens under this lock")
+        self.0.known.lock()
     }
 }
 

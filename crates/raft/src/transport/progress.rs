@@ -1,9 +1,10 @@
 //! Deadlines that count from the last progress of a connection.
 
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 /// When a connection last made progress. Clones share the time.
@@ -33,6 +34,6 @@ impl Progress {
     }
 
     fn lock(&self) -> MutexGuard<'_, Option<Instant>> {
-        self.0.lock().expect("no panic happens under this lock")
+        self.0.lock()
     }
 }

@@ -1,10 +1,11 @@
 //! How one peer is reached, and what the probes in `reachability` have learned about it.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use hikyaku_proto::node as wire;
+use hikyaku_tasks::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -101,7 +102,7 @@ impl PeerRoute {
 
     pub fn state(&self) -> MutexGuard<'_, RouteState> {
         // Each field is valid by itself.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

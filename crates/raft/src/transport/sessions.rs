@@ -1,10 +1,10 @@
 //! What this node has with each peer: a control stream, an append stream, and bytes to fill it with.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use hikyaku_tasks::Task;
+use hikyaku_tasks::{Mutex, Task};
 use tokio::sync::Semaphore;
 
 use super::clocks::Clocks;
@@ -157,9 +157,6 @@ impl Sessions {
     }
 
     fn lock(&self) -> MutexGuard<'_, Open> {
-        self.0
-            .open
-            .lock()
-            .expect("no panic happens under this lock")
+        self.0.open.lock()
     }
 }

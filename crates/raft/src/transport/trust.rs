@@ -5,11 +5,12 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 use std::task::Context;
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, MaybeDone, maybe_done};
+use hikyaku_tasks::Mutex;
 use rustls::AlertDescription as Alert;
 use rustls::CertificateError;
 use tokio::time::Instant;
@@ -74,7 +75,7 @@ impl Mismatches {
     }
 
     fn recent(&self) -> MutexGuard<'_, BTreeMap<String, (Instant, String)>> {
-        let mut errors = self.0.lock().expect("no panic happens under this lock");
+        let mut errors = self.0.lock();
         errors.retain(|_, (at, _)| at.elapsed() < ERROR_LIFETIME);
         errors
     }

@@ -1,10 +1,11 @@
 //! The audit records of this node that are not stored yet.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use bytes::Bytes;
+use hikyaku_tasks::Mutex;
 use tokio::sync::{Notify, watch};
 use tokio::time::Instant;
 
@@ -293,7 +294,7 @@ impl AuditBuffer {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no panic under this lock")
+        self.state.lock()
     }
 }
 

@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::fmt;
 use std::str::FromStr;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use hikyaku_queue::{Name, Place, QueueId};
+use hikyaku_tasks::Mutex;
 
 /// A position in a journal: a log index, and an ordinal within that log entry. The default is the start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
@@ -76,7 +77,7 @@ impl PositionMap {
     }
 
     fn lock(&self) -> MutexGuard<'_, BTreeMap<(QueueId, JournalPosition), JournalPosition>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

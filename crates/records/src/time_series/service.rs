@@ -2,8 +2,9 @@
 
 use std::collections::BTreeSet;
 use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use futures_util::future::{BoxFuture, join_all};
@@ -12,7 +13,7 @@ use hikyaku_cluster::{Catalogue, Node};
 use hikyaku_metadata::{GroupKey, QueueRole, TenantId};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{PartitionId, QueueId};
-use hikyaku_tasks::blocking;
+use hikyaku_tasks::{Mutex, blocking};
 
 use super::collector::{Collector, Queues};
 use super::slots::{Slot, slot_at};
@@ -70,7 +71,7 @@ impl TimeSeries {
 
     /// Writes the series on this node. Blocks.
     pub fn save(&self, cluster: u128, writer: impl io::Write) -> io::Result<()> {
-        let collector = self.collector.lock().expect("no panic under this lock");
+        let collector = self.collector.lock();
         snapshot::write(writer, cluster, slot_at(self.now_ms()), &collector)
     }
 
@@ -78,7 +79,7 @@ impl TimeSeries {
     pub fn load(&self, cluster: u128, reader: impl io::Read) -> io::Result<()> {
         let loaded = snapshot::read(reader, cluster, slot_at(self.now_ms()), self.bytes_max)?;
         self.bytes.store(loaded.bytes(), Ordering::Relaxed);
-        *self.collector.lock().expect("no panic under this lock") = loaded;
+        *self.collector.lock() = loaded;
         Ok(())
     }
 
@@ -164,13 +165,31 @@ impl TimeSeries {
     ) -> T {
         let this = Arc::clone(self);
         blocking(move || {
-            let mut collector = this.collector.lock().expect("no panic under this lock");
-            let result = job(&mut collector, this.node.catalogue());
-            this.bytes.store(collector.bytes(), Ordering::Relaxed);
-            result
+            run_or_reset(&this.collector, this.bytes_max, |collector| {
+                let result = job(collector, this.node.catalogue());
+                this.bytes.store(collector.bytes(), Ordering::Relaxed);
+                result
+            })
         })
         .await
     }
+}
+
+/// Runs a job under the collector's lock. A panic discards the series instead of poisoning the lock.
+///
+/// All collectors get the same reports and queries, so poison would stop every metadata replica at once.
+fn run_or_reset<T>(
+    collector: &Mutex<Collector>,
+    bytes_max: usize,
+    job: impl FnOnce(&mut Collector) -> T,
+) -> T {
+    let mut collector = collector.lock();
+    let result = catch_unwind(AssertUnwindSafe(|| job(&mut collector)));
+    if result.is_err() {
+        *collector = Collector::new(bytes_max);
+    }
+    drop(collector);
+    result.unwrap_or_else(|panic| resume_unwind(panic))
 }
 
 impl SampleCollector for TimeSeries {
@@ -211,5 +230,20 @@ impl Queues for Catalogue {
 
     fn highest(&self) -> QueueId {
         self.highest_queue()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_panic_in_the_collector_does_not_stop_the_process() {
+        let collector = Mutex::new(Collector::new(BYTES_MIN));
+        let outcome = catch_unwind(|| {
+            run_or_reset::<()>(&collector, BYTES_MIN, |_| panic!("injected"));
+        });
+        assert!(outcome.is_err());
+        assert_eq!(collector.lock().bytes(), Collector::new(BYTES_MIN).bytes());
     }
 }

@@ -1,11 +1,11 @@
 //! Counts the requests that this process serves in the current slot, by tenant.
 
 use std::collections::BTreeMap;
-use std::sync::Mutex;
 use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
 use hikyaku_proto::node as wire;
+use hikyaku_tasks::Mutex;
 
 /// As many tenants as can exist. Further ones count only for the cluster.
 const TENANTS_MAX: usize = 100_000;
@@ -57,7 +57,7 @@ impl TrafficCounter {
             let bucket = ((us as f32).log2() * BUCKETS_PER_OCTAVE).ceil() as usize;
             (us, bucket.min(BUCKETS - 1))
         });
-        let mut rows = self.0.lock().expect("no panic under this lock");
+        let mut rows = self.0.lock();
         rows.entry(TenantId::NONE)
             .or_default()
             .add(request, latency);
@@ -71,7 +71,7 @@ impl TrafficCounter {
 
     /// Removes what was counted since the last call. The last sample has the totals, under [`TenantId::NONE`].
     pub fn take(&self) -> Vec<wire::TrafficSample> {
-        let rows = std::mem::take(&mut *self.0.lock().expect("no panic under this lock"));
+        let rows = std::mem::take(&mut *self.0.lock());
         let samples = rows.into_iter().map(|(tenant, row)| wire::TrafficSample {
             tenant: tenant.number(),
             latency_p99_us: row.p99_us(),

@@ -1,9 +1,10 @@
 //! Counts the requests of this process until they are reported.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::{Arc, MutexGuard};
 
 use hikyaku_metadata::{QueueRecord, TenantId};
+use hikyaku_tasks::Mutex;
 
 use super::counts::{Quantities, Rows, Usage, UsageKey};
 
@@ -154,7 +155,7 @@ fn add_to_totals(totals: &mut BTreeMap<TenantId, UsageTotals>, more: &Unreported
 }
 
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no panic under this lock")
+    mutex.lock()
 }
 
 #[cfg(test)]

@@ -5,10 +5,10 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::{self, BoxStream, StreamExt};
 use hikyaku_gateway::bind_tcp;
 use hikyaku_raft::{BoxedStream, Net};
+use hikyaku_tasks::Mutex;
 use std::collections::BTreeMap;
 use std::io;
 use std::net::{SocketAddr, ToSocketAddrs};
-use std::sync::{Mutex, PoisonError};
 use std::time::{Duration, Instant};
 use tokio::net::TcpListener;
 use tokio::task::spawn_blocking;
@@ -68,9 +68,7 @@ async fn resolve(address: String) -> io::Result<Vec<SocketAddr>> {
 }
 
 fn log_failed_lookup(address: &str, error: &io::Error) {
-    let mut logged = LOGGED_LOOKUPS
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
+    let mut logged = LOGGED_LOOKUPS.lock();
     logged.retain(|_, at| at.elapsed() < LOOKUP_REMINDER);
     if !logged.contains_key(address) {
         logged.insert(address.to_owned(), Instant::now());

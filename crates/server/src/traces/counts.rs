@@ -1,12 +1,13 @@
 //! Counts the spans that wait for the collector, and those that are dropped.
 
 use hikyaku_prometheus::write_metrics;
+use hikyaku_tasks::Mutex;
 use opentelemetry::Context;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{Span, SpanData, SpanExporter, SpanProcessor};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 /// The shortest time between two warnings.
@@ -33,7 +34,7 @@ impl Counts {
 
     fn drop_spans(&self, count: usize, reason: &dyn std::fmt::Display) {
         let dropped = self.dropped.fetch_add(count as u64, Ordering::Relaxed) + count as u64;
-        let mut warned_at = self.warned_at.lock().expect("no panic under this lock");
+        let mut warned_at = self.warned_at.lock();
         if warned_at.is_none_or(|at| at.elapsed() >= WARNING_INTERVAL) {
             *warned_at = Some(Instant::now());
             tracing::warn!(dropped, %reason, "failed to export spans to traces.endpoint; dropping them");

@@ -8,9 +8,9 @@ use hikyaku_cluster::Node;
 use hikyaku_metadata::{Feature, FormatLevel};
 use hikyaku_raft::until_tick;
 use hikyaku_storage::Disk;
-use hikyaku_tasks::blocking;
+use hikyaku_tasks::{Mutex, blocking};
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 /// How often the level is checked, and a failed write retried.
@@ -48,7 +48,7 @@ impl LevelMarker {
         }
         let disk = Arc::clone(&self.disk);
         let write = move || {
-            let disk = disk.lock().expect("no panic under this lock");
+            let disk = disk.lock();
             node_id::require_level(&**disk, level)
         };
         match blocking(write).await {

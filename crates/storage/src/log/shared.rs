@@ -52,9 +52,12 @@ pub(crate) struct Shared {
     queue: Mutex<Queue>,
 }
 
-/// Takes a lock. One whose holder panicked guards state that may be half changed: that is a panic too.
+/// Takes a lock. A poisoned lock guards state that may be half changed, so it stops the process, as a failed write does.
 pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().expect("no holder of the log's locks panicked")
+    mutex.lock().unwrap_or_else(|_| {
+        tracing::error!("an earlier panic poisoned a lock of the log; exiting");
+        std::process::abort()
+    })
 }
 
 impl Shared {

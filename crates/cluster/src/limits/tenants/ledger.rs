@@ -1,10 +1,11 @@
 //! The metadata leader's record of the nodes' reports. It is only in memory: a new leader starts with full buckets.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use hikyaku_metadata::{Limits, TenantId};
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 use super::rates::{RATES, RateLimit, Report, SENT_BYTES, Shares, TenantLoad};
@@ -37,7 +38,7 @@ struct Account {
 
 impl Ledger {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.0.lock().expect("no panic under this lock")
+        self.0.lock()
     }
 
     /// Charges a node's report to a tenant with these limits, and returns the node's shares.

@@ -1,10 +1,11 @@
 //! Admits the requests and connections of tenants on this node, and decides which tenants to report.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use hikyaku_metadata::{Limit, Limits, TenantId};
+use hikyaku_tasks::Mutex;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
@@ -46,7 +47,7 @@ struct Entry {
 
 impl TenantLimiter {
     fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().expect("no panic under this lock")
+        self.state.lock()
     }
 
     /// Admits a request of `bytes` bytes. A rejected request takes no tokens.

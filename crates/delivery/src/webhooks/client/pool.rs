@@ -1,11 +1,12 @@
 //! Idle connections. They expire when the pool is next used, so it needs no timer.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
 use hikyaku_net::HttpConnection;
+use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
 use crate::webhooks::claim::Claim;
@@ -67,7 +68,7 @@ impl Pool {
     }
 
     fn unexpired(&self) -> MutexGuard<'_, VecDeque<Idle>> {
-        let mut idle = self.idle.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut idle = self.idle.lock();
         let now = Instant::now();
         idle.retain(|it| now.duration_since(it.since) < MAX_IDLE_TIME);
         idle

@@ -6,9 +6,10 @@
 
 use std::collections::HashMap;
 use std::net::{IpAddr, ToSocketAddrs};
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 use std::thread;
 
+use hikyaku_tasks::Mutex;
 use tokio::sync::watch;
 
 use crate::webhooks::budget::{Budget, Slot};
@@ -56,7 +57,7 @@ impl Resolver {
     }
 
     fn running(&self) -> MutexGuard<'_, HashMap<String, Lookup>> {
-        let mut lookups = self.lookups.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut lookups = self.lookups.lock();
         lookups.retain(|_, lookup| lookup.has_changed().is_ok());
         lookups
     }

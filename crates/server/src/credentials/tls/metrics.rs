@@ -3,8 +3,9 @@
 use hikyaku_net::Validity;
 use hikyaku_net::tls::CREDENTIALS_METRIC;
 use hikyaku_prometheus::write_family;
+use hikyaku_tasks::Mutex;
+use std::sync::MutexGuard;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard};
 
 /// The metrics of one certificate.
 #[derive(Debug)]
@@ -49,9 +50,7 @@ impl CertificateMetrics {
     }
 
     fn digest(&self) -> MutexGuard<'_, Option<String>> {
-        self.digest
-            .lock()
-            .expect("no panic happens under this lock")
+        self.digest.lock()
     }
 
     /// A new certificate is in use.

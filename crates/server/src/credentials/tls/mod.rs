@@ -19,6 +19,7 @@ use crate::credentials::reload::Reload;
 use hikyaku_cluster::Clock;
 use hikyaku_net::{Moment, Validity};
 use hikyaku_raft::CredentialsError;
+use hikyaku_tasks::RwLock;
 use hikyaku_text::read_pem;
 use rustls::InconsistentKeys;
 use rustls::ServerConfig;
@@ -30,7 +31,7 @@ use rustls::sign::CertifiedKey;
 use std::fmt;
 use std::io;
 use std::path::{Path, PathBuf};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::sync::Arc;
 use zeroize::Zeroizing;
 
 /// ALPN names of the protocols that clients and operators use.
@@ -279,12 +280,12 @@ impl PairContents {
 impl CurrentPair {
     // A panic cannot leave the pair half changed, so a poisoned lock is used as it is.
     fn get(&self) -> Arc<CertifiedKey> {
-        Arc::clone(&self.0.read().unwrap_or_else(PoisonError::into_inner))
+        Arc::clone(&self.0.read_ignoring_poison())
     }
 
     /// Gives the pair that was in use before.
     fn replace(&self, pair: CertifiedKey) -> Arc<CertifiedKey> {
-        let mut current = self.0.write().unwrap_or_else(PoisonError::into_inner);
+        let mut current = self.0.write_ignoring_poison();
         std::mem::replace(&mut *current, Arc::new(pair))
     }
 }
