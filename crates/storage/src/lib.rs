@@ -31,7 +31,7 @@ pub use catalogue::{Catalogue, CatalogueError, Pairs};
 pub use checkpoint::install::Install;
 pub use checkpoint::pin::{CheckpointPin, SnapshotPin};
 pub use config::{ConfigError, FIRST_SEGMENT_MIN, LogConfig};
-pub use disk::fault::{Fault, Operation};
+pub use disk::fault::{Fault, Hang, Operation};
 pub use disk::real::RealDisk;
 pub use disk::sim::{CrashKind, SimDisk};
 pub use disk::space::{DiskSpace, SpaceLevel};

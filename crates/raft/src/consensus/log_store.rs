@@ -71,6 +71,7 @@ impl LogStore {
         let entries = if self.log.cached(&range) {
             self.log.read_entries(range, max_bytes)
         } else {
+            self.log.simulate_hang(storage::Operation::Read).await;
             self.read_whole(range, max_bytes).await
         };
         let entries = entries.map_err(io::Error::other)?;

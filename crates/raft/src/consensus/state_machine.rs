@@ -22,7 +22,8 @@ use bytes::Bytes;
 use futures_util::{Stream, StreamExt};
 use hikyaku_proto::node as wire;
 use hikyaku_storage::{
-    Checkpoint, CheckpointError, CheckpointPin, GroupLog, Install, LeaderId, SnapshotPin, Work,
+    Checkpoint, CheckpointError, CheckpointPin, GroupLog, Install, LeaderId, Operation,
+    SnapshotPin, Work,
 };
 use openraft::storage::{EntryResponder, RaftSnapshotBuilder, RaftStateMachine, Snapshot};
 use openraft::{EntryPayload, OptionalSend};
@@ -486,6 +487,7 @@ impl RaftSnapshotBuilder<TypeConfig> for CheckpointBuilder {
     type SnapshotData = SnapshotData;
 
     async fn build_snapshot(&mut self) -> Result<MachineSnapshot, io::Error> {
+        self.log.simulate_hang(Operation::Sync).await;
         let machine = Arc::clone(&self.machine);
         let log = self.log.clone();
         let generation = self.generation;

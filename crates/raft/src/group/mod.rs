@@ -21,7 +21,7 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_storage::{BodyName, GroupLog, LogId, ReadError, Work};
+use hikyaku_storage::{BodyName, GroupLog, LogId, Operation, ReadError, Work};
 use hikyaku_tasks::RwLock;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{
@@ -439,6 +439,7 @@ impl<M: Machine> Group<M> {
             }
             return read.with_small_ones_copied();
         }
+        log.simulate_hang(Operation::Read).await;
         let names = wanted.clone();
         let read = move || {
             for name in names {

@@ -35,3 +35,14 @@ pub struct Fault {
     /// The error that it answers.
     pub error: io::ErrorKind,
 }
+
+/// The calls that a simulated disk does not complete.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Hang {
+    /// Reads of entries and bodies that are not in memory.
+    Reads,
+    /// Flushes of the log.
+    Flushes,
+    /// Both.
+    ReadsAndFlushes,
+}

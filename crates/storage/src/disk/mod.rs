@@ -28,6 +28,10 @@ pub trait Disk: Send + Sync {
     fn simulated_flush_time(&self) -> Duration {
         Duration::ZERO
     }
+    /// Whether a log with `Work::Task` has to wait before this kind of call.
+    fn simulates_hang(&self, _operation: fault::Operation) -> bool {
+        false
+    }
     /// A number that no earlier segment on this disk is likely to have as its salt.
     fn draw_salt(&self) -> u64 {
         RandomState::new().hash_one(())

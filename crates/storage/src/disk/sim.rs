@@ -9,12 +9,12 @@
 //!
 //! A crash ends the handle: every later call on it fails. The surviving disk is a new handle.
 
-use super::fault::{Fault, Operation};
+use super::fault::{Fault, Hang, Operation};
 use super::sim_state::{Content, NameChange, Node, Random, State, parent, set_len};
 use super::{Disk, DiskFile};
 use std::collections::BTreeMap;
 use std::io::{self, IoSlice};
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
@@ -32,6 +32,8 @@ pub enum CrashKind {
 pub struct SimDisk {
     state: Arc<Mutex<State>>,
     flush_ms: Arc<AtomicU64>,
+    reads_hang: Arc<AtomicBool>,
+    flushes_hang: Arc<AtomicBool>,
 }
 
 impl SimDisk {
@@ -58,7 +60,17 @@ impl SimDisk {
         SimDisk {
             state: Arc::new(Mutex::new(state)),
             flush_ms: Arc::default(),
+            reads_hang: Arc::default(),
+            flushes_hang: Arc::default(),
         }
+    }
+
+    /// Makes calls hang until the next crash. `None` lets them complete.
+    pub fn set_hang(&self, hang: Option<Hang>) {
+        let reads = matches!(hang, Some(Hang::Reads | Hang::ReadsAndFlushes));
+        let flushes = matches!(hang, Some(Hang::Flushes | Hang::ReadsAndFlushes));
+        self.reads_hang.store(reads, Ordering::Relaxed);
+        self.flushes_hang.store(flushes, Ordering::Relaxed);
     }
 
     /// Makes each flush of the log take this long, until the next crash.
@@ -207,6 +219,13 @@ impl SimDisk {
 impl Disk for SimDisk {
     fn simulated_flush_time(&self) -> Duration {
         Duration::from_millis(self.flush_ms.load(Ordering::Relaxed))
+    }
+
+    fn simulates_hang(&self, operation: Operation) -> bool {
+        match operation {
+            Operation::Read => self.reads_hang.load(Ordering::Relaxed),
+            _ => self.flushes_hang.load(Ordering::Relaxed),
+        }
     }
 
     fn draw_salt(&self) -> u64 {

@@ -5,6 +5,7 @@ pub(crate) mod engine;
 pub(crate) mod free_space;
 pub(crate) mod shared;
 pub(crate) mod signal;
+mod simulated_waits;
 pub(crate) mod state;
 pub(crate) mod workers;
 pub(crate) mod writer;

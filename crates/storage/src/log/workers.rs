@@ -2,6 +2,7 @@
 //!
 //! `Log` owns them through `Workers`: closing waits for all, dropping asks them to stop.
 
+use crate::disk::fault::Operation;
 use crate::log::engine::Engine;
 use crate::log::shared::{Shared, lock};
 use crate::log::writer::Step;
@@ -185,8 +186,10 @@ async fn write_task(engine: &Engine) {
     let shared = &engine.shared;
     loop {
         let flush_time = shared.disk().simulated_flush_time();
-        if !flush_time.is_zero() && lock(&engine.writer).take_pending(shared) {
+        let is_slow = !flush_time.is_zero() || shared.disk().simulates_hang(Operation::Sync);
+        if is_slow && lock(&engine.writer).take_pending(shared) {
             tokio::time::sleep(flush_time).await;
+            shared.wait_out_hang(Operation::Sync).await;
         }
         match write_step(engine) {
             Next::Again => tokio::task::yield_now().await,
