@@ -376,7 +376,7 @@ async fn check_cluster_of_level_17_or_later(level: u32) -> anyhow::Result<()> {
         ..19 => identity_policies::check_rejected(&servers[0]).await?,
         19.. => {
             identity_policies::check(&servers[0]).await?;
-            grants::check_namesake(&servers[0]).await?;
+            grants::check_namesakes(&servers[0], level).await?;
         }
     }
     events::check_extended(&servers[0]).await

@@ -3,7 +3,7 @@
 use std::fs;
 
 use anyhow::Result;
-use hikyaku_cluster_tests::requests::{allow_everybody, queue_arn, queue_url};
+use hikyaku_cluster_tests::requests::{allow_everybody, queue_arn, queue_url, subscription};
 use serde_json::{Value, json};
 
 use super::identities::{create_issuer, names};
@@ -390,29 +390,184 @@ async fn access_that_was_brought_back_survives_the_next_restore() -> Result<()> 
 }
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
-async fn a_restore_warns_if_it_undoes_a_tag_that_both_denies_and_admits() -> Result<()> {
+async fn a_tag_that_denies_one_key_and_admits_another_is_restored_as_unknown() -> Result<()> {
     let node = Node::start(1).await?;
     let location = node.location();
-    let statements = [("111111111111", "StringEquals"), ("222222222222", "StringNotEquals")].map(|(account, operator)| {
-let condition = json!({ operator: { "aws:ResourceTag/locked": "yes" } });
-json!({ "Effect": "Allow", "Principal": { "AWS": account }, "Action": "sqs:*", "Resource": "*", "Condition": condition })
-});
-    let policy = json!({ "Statement": statements });
-    node.run(&format!("queue create q Policy={policy}")).await?;
-    let restore = back_up(&node, &location).await?;
-    node.call(
-        "TagQueue",
-        json!({ "QueueUrl": queue_url("q"), "Tags": { "locked": "yes" } }),
+    let file = node.server.folder().join("policy.json");
+    for effect in ["Allow", "Deny"] {
+        let condition = json!({ "StringEquals": { "aws:ResourceTag/locked": "yes" } });
+        let statement =
+            json!({ "Effect": effect, "Action": "sqs:*", "Resource": "*", "Condition": condition });
+        fs::write(&file, json!({ "Statement": [statement] }).to_string())?;
+        node.run(&format!("key create default --policy {}", file.display()))
+            .await?;
+    }
+    node.run("queue create q").await?;
+    let restore = back_up(&node, &location).await? + " --queue q";
+    let tags = json!({ "QueueUrl": queue_url("q"), "Tags": { "locked": "yes" } });
+    node.call("TagQueue", tags).await?;
+
+    let report = node
+        .backup(&format!("{restore} --as copy"), &location)
+        .await?;
+    node.backup(
+        &format!("{restore} --as trusted --with-later-access"),
+        &location,
     )
     .await?;
-    let report = node
-        .backup(&format!("{restore} --queue q --as copy"), &location)
-        .await?;
+    // Only a digest of the last tags outlives the queue.
+    node.run("queue delete q --yes").await?;
+    node.backup(&restore, &location).await?;
+    let unknown = "hikyaku:unknown";
+    for (queue, value) in [("copy", unknown), ("trusted", "yes"), ("q", unknown)] {
+        let shown = node.run(&format!("queue show {queue}")).await?;
+        assert_eq!(shown["Tags"], json!({ "locked": value }), "{queue}");
+    }
     assert!(
-        report["warnings"]
-            .to_string()
-            .contains("may give access again"),
+        report["later_access"].to_string().contains(unknown),
         "{report}"
     );
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_deleted_namesake_without_a_policy_revokes_in_every_restore() -> Result<()> {
+    let node = Node::start(1).await?;
+    let location = node.location();
+    node.run(&format!(
+        "topic create t Policy={}",
+        allow_everybody("sns:Publish")
+    ))
+    .await?;
+    let restore = back_up(&node, &location).await? + " --skip-existing";
+    node.run_all(&["topic delete t --yes", "topic create t"])
+        .await?;
+    for flag in ["", "--with-later-access"] {
+        node.run("topic delete t --yes").await?;
+        node.backup(&format!("{restore} {flag}"), &location).await?;
+        let shown = node.run("topic show t").await?.to_string();
+        assert!(!shown.contains("sns:Publish"), "{flag} {shown}");
+    }
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn withheld_access_is_not_revoked_until_its_grant_changes() -> Result<()> {
+    let node = Node::start(1).await?;
+    let location = node.location();
+    let narrow = "sqs:SendMessage";
+    let wide = "sqs:*";
+    let set = |action: &str| format!("queue set q Policy={}", allow_everybody(action));
+    let restored_action = async |restore: &str, flag: &str| {
+        node.run("queue delete q --yes").await?;
+        node.backup(&format!("{restore} --queue q {flag}"), &location)
+            .await?;
+        let policy = statements(&node, "q").await?.to_string();
+        anyhow::Ok(
+            [wide, narrow]
+                .into_iter()
+                .find(|action| policy.contains(action)),
+        )
+    };
+    let flag = "--with-later-access";
+    node.run_all(&["queue create q", &set(narrow)]).await?;
+    let first = back_up(&node, &location).await?;
+    node.run(&set(wide)).await?;
+    let second = back_up(&node, &location).await?;
+
+    assert_eq!(restored_action(&first, "").await?, Some(narrow));
+    assert_eq!(restored_action(&first, flag).await?, Some(wide));
+    assert_eq!(restored_action(&first, "").await?, Some(narrow));
+    assert_eq!(restored_action(&second, "").await?, Some(wide));
+
+    // The withheld state is no later access for a backup from after the restore.
+    assert_eq!(restored_action(&first, "").await?, Some(narrow));
+    let third = back_up(&node, &location).await?;
+    for (restore, copy, action) in [(&first, "early", wide), (&third, "late", narrow)] {
+        node.backup(
+            &format!("{restore} --queue q --as {copy} {flag}"),
+            &location,
+        )
+        .await?;
+        let policy = statements(&node, copy).await?.to_string();
+        assert!(policy.contains(action), "{copy} {policy}");
+    }
+
+    node.run_all(&[&set(wide), &set(narrow)]).await?;
+    assert_eq!(restored_action(&first, flag).await?, Some(narrow));
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_rule_is_disabled_only_by_an_edit_that_may_give_access() -> Result<()> {
+    let node = Node::start(1).await?;
+    let location = node.location();
+    node.run_all(&["queue create q", "bus create b"]).await?;
+    for rule in ["described", "pattern", "target"] {
+        node.run(&format!(
+            r#"bus put-rule b {rule} EventPattern={{"source":["a"]}}"#
+        ))
+        .await?;
+    }
+    node.run("bus put-target b target q Input=0").await?;
+    let restore = back_up(&node, &location).await? + " --skip-existing";
+    node.run_all(&[
+        r#"bus put-rule b described EventPattern={"source":["a"]} Description=new"#,
+        r#"bus put-rule b pattern EventPattern={"source":["b"]}"#,
+        "bus put-target b target q Input=1",
+    ])
+    .await?;
+    back_up(&node, &location).await?;
+
+    let target = Node::start(1).await?;
+    let trusting = Node::start(1).await?;
+    for (cluster, flag, is_disabled) in [
+        (&target, "", true),
+        (&trusting, "--with-later-access", false),
+    ] {
+        let report = cluster
+            .backup(&format!("{restore} {flag}"), &location)
+            .await?;
+        let bus = cluster.run("bus show b").await?;
+        let disabled =
+            [0, 1, 2].map(|rule| bus["Rules"][rule]["Attributes"]["State"] == "DISABLED");
+        assert_eq!(disabled, [false, is_disabled, is_disabled], "{report}");
+        // The next restore sees what this one has withheld.
+        back_up(cluster, &location).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_deleted_namesake_excludes_other_tenants_in_every_restore() -> Result<()> {
+    let node = Node::start(1).await?;
+    let location = node.location();
+    let policy = allow_everybody("sns:Subscribe");
+    node.run_all(&[
+        "queue create inbox",
+        "tenant create acme --id 111111111111",
+        &format!("topic create t Policy={policy} --tenant acme"),
+    ])
+    .await?;
+    let subscribe = subscription("arn:aws:sns:us-east-1:111111111111:t", &queue_arn("inbox"));
+    node.server.connect().await?.query(subscribe).await?;
+    let first = back_up(&node, &location).await?;
+    let delete = "topic delete t --yes --tenant acme";
+    node.run_all(&[delete, "topic create t --tenant acme"])
+        .await?;
+    let is_subscribed_after = async |restore: &str| {
+        node.run(delete).await?;
+        node.backup(&format!("{restore} --skip-existing"), &location)
+            .await?;
+        let shown = node.run("topic show t --tenant acme").await?;
+        anyhow::Ok(shown.to_string().contains("inbox"))
+    };
+
+    assert!(!is_subscribed_after(&first).await?);
+    assert!(!is_subscribed_after(&first).await?, "the second restore");
+
+    assert!(is_subscribed_after(&format!("{first} --ignore-revocations --yes")).await?);
+    let second = back_up(&node, &location).await?;
+    assert!(is_subscribed_after(&second).await?);
     Ok(())
 }

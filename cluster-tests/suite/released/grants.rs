@@ -1,5 +1,6 @@
 //! What format level 16 adds to a fixture: the record of a deleted token, and an encrypted input of a target.
 //! Level 19 adds the record of a change of a recreated topic.
+//! Level 20 adds the records of a topic that was recreated without a policy, and of a repeated `Subscribe`.
 
 use anyhow::ensure;
 use hikyaku_cluster_tests::operator::run;
@@ -23,6 +24,7 @@ pub async fn fill(server: &Server) -> anyhow::Result<()> {
     for command in [
         "tenant create grants",
         &create_topic,
+        &create_topic.replace("shared", "blank"),
         "token create kept --role tenant --tenant grants",
         "token create deleted --role tenant --tenant grants",
         &format!("backup create {}", location(server)),
@@ -31,7 +33,13 @@ pub async fn fill(server: &Server) -> anyhow::Result<()> {
         &create_topic,
         "topic set shared Policy= --tenant grants",
         "topic delete shared --yes --tenant grants",
+        "topic delete blank --yes --tenant grants",
+        "topic create blank --tenant grants",
+        "topic delete blank --yes --tenant grants",
         "queue create inbox --tenant grants",
+        "topic create repeated --tenant grants",
+        "topic subscribe repeated inbox --tenant grants",
+        "topic subscribe repeated inbox --tenant grants",
         r#"bus put-rule default all EventPattern={"source":["a"]} --tenant grants"#,
         "bus put-target default all inbox Input=[16] --tenant grants",
     ] {
@@ -62,10 +70,12 @@ pub async fn check(server: &Server) -> anyhow::Result<()> {
     Ok(())
 }
 
-/// From level 19. It follows [`check`], which restores the topic.
-pub async fn check_namesake(server: &Server) -> anyhow::Result<()> {
-    let topic = run(server, "topic show shared --tenant grants").await?;
-    ensure!(!topic.to_string().contains("sns:Publish"), "{topic}");
+/// From level 19. It follows [`check`], which restores the topics.
+pub async fn check_namesakes(server: &Server, level: u32) -> anyhow::Result<()> {
+    for name in std::iter::once("shared").chain((level >= 20).then_some("blank")) {
+        let topic = run(server, &format!("topic show {name} --tenant grants")).await?;
+        ensure!(!topic.to_string().contains("sns:Publish"), "{topic}");
+    }
     Ok(())
 }
 

@@ -76,7 +76,7 @@ pub use command::queue::purge_queue::{PurgeQueue, PurgeQueueError};
 pub use command::queue::replace_policy::{ReplacePolicy, ReplacePolicyError};
 pub use command::queue::replace_replay::ReplaceReplay;
 pub use command::queue::set_attributes::{SetAttributes, SetAttributesError};
-pub use command::queue::tag_queue::{TAGS_MAX, TagQueue, TagQueueError};
+pub use command::queue::tag_queue::{TagQueue, TagQueueError};
 pub use command::queue::untag_queue::{UntagQueue, UntagQueueError};
 pub use command::queue::widen_spread::WidenSpread;
 pub use command::replica::abandon_move::AbandonMove;
@@ -118,6 +118,7 @@ pub use command::{Command, TypedCommand};
 pub use entry::{Envelope, decode_entry, encode_entry};
 pub use grant::decide::{Claim, Verdict, decide};
 pub use grant::restricted::Namesake;
+pub use grant::tags::UNKNOWN_TAG_VALUE;
 pub use grant::{Grant, GrantKind, Parent};
 pub use hikyaku_queue::{Feature, FormatLevel};
 pub use machine::{Metadata, Outcome};
@@ -159,7 +160,7 @@ pub use record::node::{NODE_TEXT_BYTES_MAX, NODES_MAX, NodeRecord, NodeState};
 pub use record::plan::{DEFAULT_PLAN_NAME, PLANS_MAX, PlanRecord};
 pub use record::provenance::{Inheritable, ProvenanceRecord};
 pub use record::queue::{
-    FifoThroughputLimit, IN_FLIGHT_LIMIT, QueueRecord, RedriveTarget, Settings,
+    FifoThroughputLimit, IN_FLIGHT_LIMIT, QueueRecord, RedriveTarget, Settings, TAGS_MAX,
 };
 pub use record::replicas::{
     DEFAULT_REPLICATION, GroupKey, MAX_REPLICATION, Member, MoveStepError, ReplicaId, Replicas,

@@ -104,6 +104,9 @@ features! {
     19 ExtendedIdentityPolicies: "The policy of a key or role is limited only by its size.",
     19 DeletedRoles: "Deleting an IAM role ends what the policies of queues and topics grant to it.",
     19 TagRecords: "The metadata records changes of tags, and by name the last policy and tags of a deleted queue and the unsubscriptions of a topic.",
+    20 UnknownTags: "A restore can mark the value of a tag as unknown, so that no policy gives access by that tag.",
+    20 BlankNamesakes: "The metadata also records by name a deleted queue that has only tags, or that lacks the policy or tags of an earlier namesake.",
+    20 RepeatedSubscribes: "The metadata records when `Subscribe` was last repeated for a subscription.",
 }
 
 impl FormatLevel {
@@ -141,6 +144,7 @@ impl FormatLevel {
             17 => Some("0.16.0"),
             18 => Some("0.19.0"),
             19 => Some("0.20.0"),
+            20 => Some("0.21.0"),
             _ => None,
         }
     }

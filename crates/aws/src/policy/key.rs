@@ -27,6 +27,10 @@ const SERVICE_KEYS: [&str; 5] = [
 const PRINCIPAL_TAG: &str = "aws:PrincipalTag/";
 const REQUEST_TAG: &str = "aws:RequestTag/";
 const RESOURCE_TAG: &str = "aws:ResourceTag/";
+/// A restore gives this value to a resource's tag that has no safe value. No condition on such a tag can be decided.
+const UNKNOWN_TAG_VALUE: &str = "hikyaku:unknown";
+/// A tag with this key makes all tags of its resource unknown, including absent ones.
+const ALL_UNKNOWN_KEY: &str = "hikyaku:all-tags";
 
 /// A key of conditions; case means nothing in its name.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -200,6 +204,12 @@ impl Key {
                 let mut tags = context.resource_tags.into_iter().flatten();
                 let value =
                     tags.find_map(|(name, value)| tag(key, (name.as_str(), value.as_str())));
+                let are_all_unknown = context
+                    .resource_tags
+                    .is_some_and(|tags| tags.contains_key(ALL_UNKNOWN_KEY));
+                if are_all_unknown || value.as_deref() == Some(UNKNOWN_TAG_VALUE) {
+                    return None;
+                }
                 Some(value.map(Found::Text).into_iter().collect())
             }
             Self::Unknown(name) if name.eq_ignore_ascii_case(SOURCE_OWNER) => {

@@ -27,6 +27,10 @@ pub(super) struct ClusterHistory {
     pub current: BTreeMap<TenantId, Arc<TenantRecord>>,
     /// Each grant that the last backup with its parent has, and when that ended.
     pub held: BTreeMap<GrantKey, (Grant, u64)>,
+    /// Some earlier states of those grants, by their terms.
+    pub superseded: BTreeMap<(GrantKey, u64), Grant>,
+    /// The states that a restore has withheld from the cluster. They count in place of the states that it got.
+    pub withheld: BTreeMap<GrantKey, Grant>,
     pub records: BTreeMap<GrantKey, Arc<GrantRecord>>,
     /// When the last backup with each of those ended.
     pub records_seen_at_ms: BTreeMap<GrantKey, u64>,
@@ -167,6 +171,8 @@ impl ClusterHistory {
                 ) {
                     self.held.insert(key, (grant, finished_at_ms));
                     news = news.max(News::Records);
+                } else if self.held[&key].0.revision() != queue.revision {
+                    self.superseded.insert((key, grant.terms()), grant);
                 }
             }
             let name = (queue.tenant, queue.name.clone());
@@ -286,8 +292,11 @@ impl ClusterHistory {
                 .all_grants()
                 .into_iter()
                 .map(|grant| (grant.key(), (grant, u64::MAX)));
-            self.held
-                .extend(grants.filter(|(key, _)| latest.contains_key(key)));
+            for (key, held) in grants.filter(|(key, _)| latest.contains_key(key)) {
+                if let Some((earlier, _)) = self.held.insert(key, held) {
+                    self.superseded.insert((key, earlier.terms()), earlier);
+                }
+            }
         }
         self.records_seen_at_ms
             .extend(latest.keys().map(|key| (*key, u64::MAX)));

@@ -95,3 +95,86 @@ fn end_grants(
     records.apply(RecordChange::Queue(Update::Put(Arc::new(queue))));
     true
 }
+
+#[cfg(test)]
+mod tests {
+    use hikyaku_metadata::{GrantKey, GrantRecord, GrantVersion, Settings, Standing, TenantId};
+    use hikyaku_queue::{Descriptor, QueueId};
+
+    use super::*;
+    use crate::access::cluster_history::ClusterHistory;
+    use crate::access::evidence::judge;
+
+    fn queue_for(role: &str) -> Arc<QueueRecord> {
+        let policy = format!(
+            r#"{{"Statement":[{{"Effect":"Allow","Principal":{{"AWS":"arn:aws:iam::000000000000:role/{role}"}}}}]}}"#
+        );
+        Arc::new(QueueRecord {
+            tenant: TenantId::DEFAULT,
+            name: "q".to_owned(),
+            descriptor: Descriptor::of_a_gone_queue(QueueId(1)),
+            settings: Settings {
+                policy,
+                ..Settings::default()
+            },
+            tags: BTreeMap::new(),
+            created_at_ms: 0,
+            modified_at_ms: 0,
+            purged_at_ms: None,
+            revision: 1,
+            moves: Vec::new(),
+        })
+    }
+
+    fn record(key: GrantKey, standing: Standing) -> Arc<GrantRecord> {
+        Arc::new(GrantRecord {
+            key,
+            version: GrantVersion::at(0, 1),
+            base: 0,
+            standing,
+            revision: 2,
+        })
+    }
+
+    /// A catalogue in which the deletion of the role `app` has yet to visit the queue.
+    fn during_deletion() -> Records {
+        let key = GrantKey::of_role_deletion(&IamRoleKey::new(TenantId::DEFAULT, "app"));
+        let mut records = Records::default();
+        records.apply(RecordChange::Queue(Update::Put(queue_for("app"))));
+        records.apply(RecordChange::Grant(Update::Put(record(
+            key,
+            Standing::Held,
+        ))));
+        records
+    }
+
+    #[test]
+    fn a_restore_finishes_the_deletion_that_its_backup_caught() {
+        let mut original = during_deletion();
+        let mut latest = during_deletion();
+        Access::default().end_grants_to_deleted_roles(
+            &mut original,
+            &mut latest,
+            &Records::default(),
+            false,
+        );
+        for records in [original, latest] {
+            assert_eq!(records.queues[&QueueId(1)], *queue_for("app (deleted)"));
+        }
+    }
+
+    #[test]
+    fn the_rest_of_that_deletion_is_no_unknown_change_of_a_deleted_queue() {
+        let marked = Grant::Policy(queue_for("app (deleted)"));
+        let mut cluster = ClusterHistory::default();
+        cluster.add_part(&during_deletion(), false, 0);
+        cluster.records.insert(
+            marked.key(),
+            record(marked.key(), Standing::Orphaned(marked.terms())),
+        );
+
+        let ruling = judge(&Grant::Policy(queue_for("app")), &[&cluster], |_| false).unwrap();
+        assert!(!ruling.is_doubtful);
+        assert_eq!(ruling.grant, marked);
+    }
+}

@@ -100,7 +100,11 @@ pub(super) fn judge(
         .iter()
         .filter_map(|witness| Some(&witness.cluster.held.get(&key)?.0));
     let derived = derived_policies(grant, clusters);
+    let withheld = clusters
+        .iter()
+        .filter_map(|cluster| cluster.withheld.get(&key));
     let values = held
+        .chain(withheld)
         .chain([grant])
         .chain(&derived)
         .filter(|value| Some(value.terms()) == claim.terms);
@@ -137,7 +141,11 @@ fn derived_policies(grant: &Grant, clusters: &[&ClusterHistory]) -> Vec<Grant> {
                 .iter()
                 .filter_map(move |cluster| cluster.records.get(key))
         });
-        records.any(|record| record.standing == Standing::Revoked)
+        // A backup from the middle of a role's deletion no longer has the role.
+        clusters[0]
+            .records
+            .contains_key(&GrantKey::of_role_deletion(role))
+            || records.any(|record| record.standing == Standing::Revoked)
     });
     let with_policy = |policy| {
         let mut queue = queue.clone();
@@ -215,7 +223,12 @@ impl ClusterHistory {
                 version: claim.version.merged(&GrantVersion::at(self.id, until_ms)),
                 ..claim
             },
-            (Some(claim), _) => claim,
+            (Some(claim), _) => Claim {
+                terms: claim
+                    .terms
+                    .map(|terms| self.withheld.get(&key).map_or(terms, Grant::terms)),
+                ..claim
+            },
             (None, _) if held.is_none() => {
                 has_removed(self).then(|| self.claim_at(None, self.finished_at_ms))?
             }

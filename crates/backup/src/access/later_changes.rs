@@ -33,7 +33,8 @@ impl Access {
             return self.revert(saved, baseline);
         }
         let original = by_key(baseline.original);
-        for latest in saved.all_grants() {
+        let latest_grants = saved.all_grants();
+        for latest in latest_grants.iter().cloned() {
             let earlier = original.get(&latest.key());
             let common = earlier
                 .and_then(|earlier| earlier.restricted_by(&latest, &[saved, baseline.target]));
@@ -43,7 +44,7 @@ impl Access {
             }
             let is_disabled = common.is_none()
                 || latest.kind().is_switch()
-                || matches!(latest, Grant::Rule(_) | Grant::RuleTarget(..));
+                || matches!(&common, Some(Grant::Rule(rule) | Grant::RuleTarget(rule, _)) if !rule.is_enabled);
             let has_conflict = earlier.zip(latest.tags()).is_some_and(|(earlier, tags)| {
                 earlier.conflicts_with_tags(tags, &[saved, baseline.target])
             });
@@ -78,6 +79,7 @@ impl Access {
             );
         }
         if changes == LaterChanges::Revocations {
+            self.note_withheld(&latest_grants, saved);
             self.rulings
                 .warnings
                 .retain(|(grant, _)| !self.differences.contains_key(&grant.key()));
@@ -85,6 +87,19 @@ impl Access {
                 if let Grant::Policy(queue) = &difference.grant {
                     self.policies.remove(&queue.descriptor.id);
                 }
+            }
+        }
+    }
+
+    fn note_withheld(&mut self, latest_grants: &[Grant], saved: &Records) {
+        let chosen = by_key(saved);
+        for latest in latest_grants {
+            let key = latest.key();
+            if chosen
+                .get(&key)
+                .is_some_and(|grant| grant.terms() != latest.terms())
+            {
+                self.withheld.insert(key, latest.terms());
             }
         }
     }

@@ -17,6 +17,7 @@ pub(crate) mod retention;
 mod rulings;
 mod tenant;
 mod update;
+mod withheld;
 mod wrappings;
 
 pub use choice::LaterChanges;

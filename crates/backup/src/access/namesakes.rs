@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    Grant, GrantKey, Namesake, QueueRecord, Records, Standing, SubscriptionKey,
+    Grant, GrantKey, GrantRecord, Namesake, QueueRecord, QueueRole, Records, Standing,
+    SubscriptionKey,
 };
 
 use super::cluster_history::ClusterHistory;
@@ -12,7 +13,46 @@ use super::replacement::{put, put_restricted};
 use super::rulings::CONFLICTING_TAGS;
 use super::update::Access;
 
+/// The key of the record which says that a deleted namesake of a topic may have excluded other tenants.
+fn exclusion_key(topic: &QueueRecord) -> GrantKey {
+    let text = format!("exclusion {} {}", topic.created_at_ms, topic.name);
+    GrantKey::new(topic.tenant, &text)
+}
+
+/// The exclusion that an earlier restore has recorded, unless the backup followed the namesake's deletion.
+fn exclusion_since_backup<'a>(
+    topic: &Arc<QueueRecord>,
+    cluster: &'a ClusterHistory,
+    saved: &Records,
+) -> Option<&'a GrantRecord> {
+    let record: &GrantRecord = cluster.records.get(&exclusion_key(topic))?;
+    let grants = Grant::of_queue(topic);
+    let is_in_backup = grants
+        .iter()
+        .filter_map(Grant::name_key)
+        .chain([record.key])
+        .filter_map(|key| saved.grants.get(&key))
+        .any(|known| known.version.covers(&record.version));
+    (!is_in_backup).then_some(record)
+}
+
 impl Access {
+    /// Keeps the evidence for later restores, because deleting the restored topic overwrites the namesake's records.
+    fn record_exclusion(&mut self, topic: &Arc<QueueRecord>, evidence: Namesake<'_>) {
+        if topic.role() == QueueRole::Topic
+            && let Some(record) = evidence.record_of_other_permissions(topic)
+        {
+            let key = exclusion_key(topic);
+            let exclusion = GrantRecord {
+                key,
+                // The namesake's digest would not do, because the restored topic may get the same policy.
+                standing: Standing::Revoked,
+                ..record.clone()
+            };
+            self.rulings.records.insert(key, (exclusion, None));
+        }
+    }
+
     /// Applies what `cluster` has learnt since the backup about the namesakes of one of the backup's queues.
     pub(super) fn apply_namesakes(
         &mut self,
@@ -67,6 +107,18 @@ impl Access {
                 put(saved, &grant, Some(common));
             }
         }
+        let policy_key = Grant::Policy(queue.clone()).name_key();
+        let evidence = Namesake {
+            queue: namesake,
+            deleted: policy_key.and_then(|key| later_record(key, saved)),
+            deleted_tags,
+        };
+        self.record_exclusion(queue, evidence);
+        let earlier_evidence = Namesake {
+            queue: namesake,
+            deleted: exclusion_since_backup(queue, cluster, saved),
+            deleted_tags: None,
+        };
         let later = namesake.and_then(|_| cluster.subscriptions.get(&name));
         let successors: BTreeMap<_, _> = later
             .into_iter()
@@ -80,6 +132,17 @@ impl Access {
         for subscription in Vec::from_iter(subscriptions.map(|(_, record)| record.clone())) {
             let grant = Grant::Subscription(subscription.clone());
             let key = subscription.name_key(queue);
+            if evidence.may_exclude(queue, &subscription)
+                || earlier_evidence.may_exclude(queue, &subscription)
+            {
+                let outcome = format!(
+                    "is not restored, {} with other permissions; see --ignore-revocations",
+                    reason()
+                );
+                self.rulings.warn(&grant, &outcome);
+                put(saved, &grant, None);
+                continue;
+            }
             if later.is_none() && later_record(key, saved).is_none() {
                 continue;
             }

@@ -7,8 +7,7 @@ use hikyaku_metadata::{Endpoint, Grant, GrantKey, GrantKind, GrantRecord};
 use super::evidence::Ruling;
 
 /// The outcome for tags of which each state allows something else.
-pub(super) const CONFLICTING_TAGS: &str =
-    "may give access again that a later tag took away, because that tag also adds access; check it";
+pub(super) const CONFLICTING_TAGS: &str = "gets the value hikyaku:unknown for each tag whose old and new values admit different callers; set those tags again";
 
 /// See the module.
 #[derive(Default)]
@@ -25,21 +24,13 @@ impl Rulings {
     /// Notes the ruling on a grant, which has the ids of the backup. `own` is the backup's cluster.
     pub(super) fn add(&mut self, grant: &Grant, ruling: &Ruling, own: u128) {
         let (kind, cluster) = (grant.kind(), ruling.cluster);
-        let is_passed_on = match kind {
-            // Most queues have never had one.
-            GrantKind::Policy | GrantKind::Tags | GrantKind::RuleTags => {
-                ruling.terms != Some(0) || ruling.is_doubtful || ruling.record.version.is_recorded()
-            }
-            // Its pause comes last, so a repeated restore must find the same doubt.
-            GrantKind::Subscription => !ruling.is_doubtful,
-            _ => true,
-        };
-        if is_passed_on {
-            self.records
-                .insert(ruling.record.key, (ruling.record.clone(), ruling.terms));
-        } else if kind == GrantKind::Subscription {
+        // The pause of a subscription comes last, so a repeated restore must find the same doubt.
+        if kind == GrantKind::Subscription && ruling.is_doubtful {
             self.doubtful_subscriptions
                 .insert(ruling.record.key, (ruling.record.clone(), None));
+        } else {
+            self.records
+                .insert(ruling.record.key, (ruling.record.clone(), ruling.terms));
         }
         // A restore takes these from the cluster's latest backup, where they are simply absent.
         let is_routine = cluster == own
@@ -92,7 +83,7 @@ pub(super) fn disabled_text(grant: &Grant) -> &'static str {
         Grant::IamRole(_) => "is restored without trusting its issuer",
         Grant::Policy(_) => "is restored without its Allow statements",
         Grant::Tags(_) | Grant::RuleTags(_) => {
-            "is restored without the tags by which a stored policy gives access, and may lack a tag by which a key or role is denied"
+            "is restored without the tags by which a stored policy gives access, and with the value hikyaku:unknown for those by which it may deny access"
         }
         Grant::Subscription(subscription) if matches!(subscription.endpoint, Endpoint::Url(_)) => {
             "is restored as paused"

@@ -37,6 +37,8 @@ pub(crate) struct Access {
     pub changes: LaterChanges,
     /// The later access or, with [`LaterChanges::Ignored`], the revoked access.
     pub differences: BTreeMap<GrantKey, Difference>,
+    /// The latest terms of the grants that are restored with less access.
+    pub withheld: BTreeMap<GrantKey, u64>,
     pub warnings: Vec<String>,
 }
 
@@ -73,6 +75,7 @@ impl Access {
         let backups: Vec<_> = earlier.chain([backup]).chain(later).collect();
         let mut history = History::read(repository, &backups).await?;
         history.add_target(cluster_number(&target.cluster), &target.records);
+        history.find_withheld(saved);
         let mut original = saved.clone();
         let mut access = Self {
             changes,

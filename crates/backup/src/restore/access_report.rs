@@ -2,12 +2,40 @@
 
 use std::collections::BTreeSet;
 
-use hikyaku_metadata::{Grant, GrantKind, Parent};
+use hikyaku_metadata::{Feature, FormatLevel, Grant, GrantKind, Parent, UNKNOWN_TAG_VALUE};
 
 use super::plan::{Plan, Selection, Sides};
 use crate::access::LaterChanges;
+use crate::error::{BackupError, Result, some_of};
 
 impl Plan {
+    /// Fails if a node of an earlier release could take [`UNKNOWN_TAG_VALUE`] for an ordinary value.
+    pub fn check_unknown_tags(&self, sides: &Sides<'_>, level: FormatLevel) -> Result<()> {
+        if level.supports(Feature::UnknownTags) || sides.access.changes == LaterChanges::Ignored {
+            return Ok(());
+        }
+        let is_marked = |grant: &&Grant| {
+            grant
+                .tags()
+                .is_some_and(|tags| tags.values().any(|value| value == UNKNOWN_TAG_VALUE))
+        };
+        let marked: Vec<_> = self
+            .all_grants(sides)
+            .iter()
+            .filter(is_marked)
+            .map(Grant::to_string)
+            .collect();
+        if marked.is_empty() {
+            return Ok(());
+        }
+        Err(BackupError::Invalid(format!(
+            "nothing was restored, because tags that changed after the backup could return access below format level {}: {}. \
+             Upgrade and run `hikyaku cluster finalize`, or see --with-later-access and --ignore-revocations",
+            Feature::UnknownTags.level(),
+            some_of(&marked)
+        )))
+    }
+
     /// Fills [`Self::differences`], and adds them to the warnings. The plan must have all its grants.
     pub fn list_differences(&mut self, sides: &Sides<'_>, selection: &Selection) {
         let access = sides.access;

@@ -4,7 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::{
-    Feature, FormatLevel, Grant, GrantKey, GrantKind, RecordKind, Records, Standing, TenantId,
+    Feature, FormatLevel, Grant, GrantKey, GrantKind, GrantRecord, RecordKind, Records, Standing,
+    TenantId,
 };
 
 use super::plan::{Plan, Sides};
@@ -60,6 +61,33 @@ impl Plan {
                 self.grant_records.push(record);
             }
         }
+    }
+
+    /// The records of the access that was withheld from the grants which this run has added to the catalogue `current`.
+    pub fn withheld_records(&self, sides: &Sides<'_>, current: &Records) -> Vec<GrantRecord> {
+        let existing: BTreeSet<GrantKey> =
+            sides.target.all_grants().iter().map(Grant::key).collect();
+        let stored: BTreeMap<GrantKey, u64> = current
+            .all_grants()
+            .iter()
+            .map(|grant| (grant.key(), grant.terms()))
+            .collect();
+        let record_of = |grant: &Grant| {
+            let key = grant.key();
+            let terms = sides.access.withheld.get(&key)?;
+            let record = current.grants.get(&key)?;
+            // The cluster encrypts the input of a target, which changes its terms.
+            let is_as_planned =
+                grant.kind() == GrantKind::RuleTarget || stored.get(&key) == Some(&grant.terms());
+            (is_as_planned && record.standing == Standing::Held && !existing.contains(&key))
+                .then(|| record.to_withheld(*terms))
+        };
+        // A rule comes after its targets, so that it stays disabled if their records are not written.
+        self.all_grants(sides)
+            .iter()
+            .rev()
+            .filter_map(record_of)
+            .collect()
     }
 
     /// Those in the records that it sends.

@@ -206,6 +206,7 @@ async fn run(
             FormatLevel(target.format_level),
         );
     }
+    plan.check_unknown_tags(&sides, FormatLevel(target.format_level))?;
     plan.list_differences(&sides, &options.selection);
     let needs_confirmation =
         options.later_changes == LaterChanges::Ignored && !plan.differences.is_empty();
@@ -291,6 +292,9 @@ async fn run(
         request,
     };
     transfer.targets = records.write_all(&plan, &sides).await.map_err(unfinished)?;
+    Box::pin(records.write_withheld(&plan, &sides, transfer.pace))
+        .await
+        .map_err(unfinished)?;
     for journal in journals {
         let target = Target::Journal(journal.name.clone());
         transfer.targets.insert(journal.descriptor.id.0, target);

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hikyaku_metadata::{
-    DEFAULT_PLAN_NAME, Grant, RecordChange, RecordKind, TenantRecord, TokenRecord, TokenRole,
-    Update,
+    DEFAULT_PLAN_NAME, Feature, Grant, RecordChange, RecordKind, TenantRecord, TokenRecord,
+    TokenRole, Update,
 };
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::QueueId;
@@ -15,9 +15,10 @@ use super::identities;
 use super::messages::Target;
 use super::plan::{Plan, Sides, describe};
 use crate::access::LaterChanges;
-use crate::catalogue::send_records;
+use crate::catalogue::{self, send_records};
 use crate::cluster::Cluster;
 use crate::error::{BackupError, Result, some_of};
+use crate::pace::Pace;
 
 /// Writes records to a cluster.
 pub(super) struct RecordWriter<'a, C> {
@@ -45,6 +46,34 @@ impl<C: Cluster> RecordWriter<'_, C> {
                 some_of(&failed)
             ))),
         }
+    }
+
+    /// Tells later restores which access this one has withheld. It follows [`Self::write_all`], because the cluster
+    /// chooses the versions of the restored grants.
+    pub async fn write_withheld(
+        &mut self,
+        plan: &Plan,
+        sides: &Sides<'_>,
+        pace: &mut Pace<'_>,
+    ) -> Result<()> {
+        if sides.access.withheld.is_empty() {
+            return Ok(());
+        }
+        let current = catalogue::of_cluster(self.cluster, pace).await?;
+        if current.format_level >= Feature::TagRecords.level().0 {
+            let records = plan.withheld_records(sides, &current.records);
+            let changes = records
+                .iter()
+                .map(|record| {
+                    (
+                        "the record of withheld access".to_owned(),
+                        RecordChange::Grant(put(record)),
+                    )
+                })
+                .collect();
+            self.write(changes).await?;
+        }
+        Ok(())
     }
 
     /// Restores the records of every kind. Returns the target of each queue of the backup.

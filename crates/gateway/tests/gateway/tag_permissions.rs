@@ -223,3 +223,37 @@ async fn creating_a_resource_with_tags_needs_the_permission_to_set_them() {
         }
     }
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_tag_that_a_restore_marked_as_unknown_gives_no_access() {
+    for effect in ["Allow", "Deny"] {
+        let fixture = start_with_condition(effect).await;
+        for (name, value) in [
+            ("open", "open"),
+            ("marked", hikyaku_metadata::UNKNOWN_TAG_VALUE),
+        ] {
+            let members = json!({ "QueueName": name, "tags": { "access": value } });
+            fixture.operate(BOB, "CreateQueue", members).await;
+            assert_eq!(
+                may_target(&fixture, &arn_of(BOB, name)).await,
+                [name == "open"; 2],
+                "{effect} {name}"
+            );
+        }
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn no_tag_gives_access_if_a_restore_marked_all_tags_as_unknown() {
+    for effect in ["Allow", "Deny"] {
+        let fixture = start_with_condition(effect).await;
+        let tags = json!({ "access": "open", "hikyaku:all-tags": "hikyaku:unknown" });
+        let members = json!({ "QueueName": "marked", "tags": tags });
+        fixture.operate(BOB, "CreateQueue", members).await;
+        assert_eq!(
+            may_target(&fixture, &arn_of(BOB, "marked")).await,
+            [false; 2],
+            "{effect}"
+        );
+    }
+}

@@ -273,6 +273,14 @@ impl Records {
             .changed_at_ms()
     }
 
+    /// The time of day of the last recorded repetition of a subscription's `Subscribe`, in ms.
+    pub fn repeated_at_ms(&self, subscription: &SubscriptionRecord) -> Option<u64> {
+        self.grants
+            .get(&subscription.repetition_key())?
+            .version
+            .changed_at_ms()
+    }
+
     /// The digest of the kinds that a format level supports. Equal catalogues have equal digests.
     pub fn digest(&self, level: FormatLevel) -> u64 {
         let placement = placement_fingerprint(self.cluster.as_ref(), &self.groups);

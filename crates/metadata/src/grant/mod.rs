@@ -9,6 +9,7 @@ mod policy;
 mod queue_policy;
 mod renamed;
 pub(crate) mod restricted;
+mod rules;
 pub(crate) mod tags;
 
 use std::fmt;
@@ -174,7 +175,8 @@ impl Grant {
     }
 
     /// For the policy or the tags of a queue, a key that all queues of that name share. Its record has the last terms
-    /// of the queue that was last deleted with a policy or after a change, and as `base` the time of that queue's creation.
+    /// of the queue that was last deleted, and as `base` the time of that queue's creation. A name whose queues never had
+    /// a policy or tags has no record.
     pub fn name_key(&self) -> Option<GrantKey> {
         let text = match self {
             Self::Policy(queue) => format!("last policy {}", queue.name),
@@ -300,6 +302,14 @@ impl Grant {
 }
 
 impl SubscriptionRecord {
+    /// The key of the record for [`crate::Records::repeated_at_ms`]. That record is removed with the subscription.
+    pub(crate) fn repetition_key(&self) -> GrantKey {
+        GrantKey::new(
+            self.owner,
+            &format!("repeated subscription {}", self.key.id),
+        )
+    }
+
     /// A key that it shares with the subscriptions of its endpoint to all topics of this name. Its record stands for the
     /// last removal of one, and has as `base` the time of that topic's creation.
     pub fn name_key(&self, topic: &QueueRecord) -> GrantKey {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use serde_json::Value;
 
 use super::policy::{self, CLOSED_IDENTITY, Document, includes_items, includes_pattern, is_denial};
-use super::{Grant, Parent, queue_policy, tags};
+use super::{Grant, Parent, queue_policy, rules, tags};
 use crate::catalogue::Records;
 use crate::record::grant::{GrantRecord, Standing};
 use crate::record::iam_role::IamRoleSettings;
@@ -29,6 +29,34 @@ pub struct Namesake<'a> {
     pub deleted: Option<&'a GrantRecord>,
     /// The same record for the tags, on which a policy may depend.
     pub deleted_tags: Option<&'a GrantRecord>,
+}
+
+impl Namesake<'_> {
+    /// Whether a deleted namesake that no catalogue has may have been created to exclude a subscription's owner.
+    /// The subscriptions of that namesake are unknown. [`Self::deleted`] must be the record of the policy.
+    pub fn may_exclude(&self, topic: &Arc<QueueRecord>, subscription: &SubscriptionRecord) -> bool {
+        subscription.owner != topic.tenant && self.record_of_other_permissions(topic).is_some()
+    }
+
+    /// The record which shows that such a namesake may have had other permissions than the last known topic.
+    pub fn record_of_other_permissions(&self, topic: &Arc<QueueRecord>) -> Option<&GrantRecord> {
+        let last = self.queue.unwrap_or(topic);
+        let differs = |record: &GrantRecord, known: Grant| {
+            record.base > last.created_at_ms && record.standing != Standing::Orphaned(known.terms())
+        };
+        let policy = self
+            .deleted
+            .filter(|record| differs(record, Grant::Policy(last.clone())));
+        let tags = self.deleted_tags.filter(|record| {
+            differs(record, Grant::Tags(last.clone()))
+                && last
+                    .settings
+                    .policy
+                    .to_ascii_lowercase()
+                    .contains("resourcetag")
+        });
+        policy.or(tags)
+    }
 }
 
 impl Grant {
@@ -79,6 +107,23 @@ impl Grant {
             (Self::Tags(_) | Self::RuleTags(_), _) => {
                 return self.with_common_tags(later.tags(), catalogues);
             }
+            (Self::Rule(rule), Self::Rule(later)) if rules::has_same_events(rule, later) => {
+                let rule = Arc::make_mut(rule);
+                if rules::base_url(rule) == rules::base_url(later) {
+                    rule.definition.clone_from(&later.definition);
+                }
+                rule.is_enabled &= later.is_enabled;
+            }
+            (Self::RuleTarget(rule, id), Self::RuleTarget(later, _))
+                if rules::gives_same_access(
+                    &rule.targets[id.as_str()],
+                    &later.targets[id.as_str()],
+                ) =>
+            {
+                Arc::make_mut(rule)
+                    .targets
+                    .insert(id.clone(), later.targets[id.as_str()].clone());
+            }
             // One state of a switch is off. Two patterns or targets cannot be compared.
             _ => return common.disabled(),
         }
@@ -98,6 +143,7 @@ impl Grant {
     }
 
     /// The policy of a queue without its `Allow` statements, if an unknown change of tags may have put a `Deny` in force.
+    /// Unlike a tag that is marked as unknown, this also holds below format level 20.
     pub fn policy_after_unknown_tags(queue: &Arc<QueueRecord>) -> Option<Self> {
         let denies_by_tag = |statement: &Value| {
             is_denial(statement)
@@ -137,11 +183,16 @@ impl Grant {
             is_of_namesake && record.standing != Standing::Orphaned(known.terms())
         };
         let mut common = self.restricted_by(&last, catalogues)?;
-        if namesake
-            .deleted
-            .is_some_and(|record| is_unknown(record, &last))
-        {
-            common = common.after_unknown_change(catalogues)?;
+        if let Some(record) = namesake.deleted.filter(|record| is_unknown(record, &last)) {
+            common = match &common {
+                // The digest 0 shows that the namesake had no policy.
+                Self::Policy(queue) if record.standing == Standing::Orphaned(0) => {
+                    let mut blank = queue.clone();
+                    Arc::make_mut(&mut blank).settings.policy.clear();
+                    common.restricted_by(&Self::Policy(blank), catalogues)?
+                }
+                _ => common.after_unknown_change(catalogues)?,
+            };
         }
         let last_tags = Self::Tags(last_queue.clone());
         if namesake
@@ -164,11 +215,11 @@ impl Grant {
         Some(self.with_tags(&self.common_tags(later, catalogues)?.tags))
     }
 
-    /// Whether the grant consists of tags, and [`Self::restricted_by`] may return access that the `later` tags took
-    /// away. That happens if each value of a tag allows something else.
+    /// Whether the grant consists of tags, and a tag allows something else with its `later` value than with its own.
+    /// [`Self::restricted_by`] marks such a tag as unknown.
     pub fn conflicts_with_tags(&self, later: &tags::Tags, catalogues: &[&Records]) -> bool {
         self.common_tags(Some(later), catalogues)
-            .is_some_and(|common| common.exceeds_later)
+            .is_some_and(|common| common.has_conflict)
     }
 
     fn common_tags(

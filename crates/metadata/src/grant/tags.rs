@@ -8,11 +8,25 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::Value;
 
 use super::policy::{Document, conditions, includes_pattern, is_denial, items};
+use crate::record::queue::TAGS_MAX;
 
 pub(crate) type Tags = BTreeMap<String, String>;
 
 /// A tag with this prefix sets an option, and has to keep the option's value.
 const OPTION_PREFIX: &str = "Hikyaku.";
+
+/// A condition on a tag with this value never matches in an `Allow`, and always matches in a `Deny`. The evaluation of
+/// policies in `hikyaku-aws` has the same constant.
+pub const UNKNOWN_TAG_VALUE: &str = "hikyaku:unknown";
+
+/// A tag with this key makes all tags of its resource unknown, including absent ones. `hikyaku-aws` has this constant too.
+const ALL_UNKNOWN_KEY: &str = "hikyaku:all-tags";
+
+/// Begins the condition key of a tag, in lower case.
+const CONDITION_PREFIX: &str = "aws:resourcetag/";
+
+/// The most characters in the key of a tag.
+const KEY_LENGTH_MAX: usize = 128;
 
 /// The tags that do not set options.
 pub(super) fn without_options(tags: &Tags) -> Tags {
@@ -32,12 +46,12 @@ pub(super) fn replaced(own: &Tags, later: &Tags) -> Tags {
 /// The result of [`intersection`].
 pub(super) struct CommonTags {
     pub tags: Tags,
-    /// Whether the tags may allow something that the later tags do not allow.
-    pub exceeds_later: bool,
+    /// Whether a tag of either state was given [`UNKNOWN_TAG_VALUE`].
+    pub has_conflict: bool,
 }
 
 /// Tags with which the policies allow no more than with `earlier` or with `later`, which is `None` if it is unknown.
-/// If no value of a tag achieves that, a removed tag stays removed, and any other change is undone.
+/// If no value of a tag achieves that, the tag gets [`UNKNOWN_TAG_VALUE`].
 pub(super) fn intersection<'a>(
     earlier: &Tags,
     later: Option<&Tags>,
@@ -56,7 +70,7 @@ pub(super) fn intersection<'a>(
         .map(|key| key.to_ascii_lowercase())
         .collect();
     let mut common = Tags::new();
-    let mut exceeds_later = false;
+    let mut has_conflict = false;
     for key in &keys {
         let is_within = |candidate: &Tags, other: Option<&Tags>| {
             let value = value_of(candidate, key);
@@ -72,22 +86,59 @@ pub(super) fn intersection<'a>(
         };
         let source = [last, earlier, &no_tags]
             .into_iter()
-            .find(|candidate| is_within(candidate, Some(earlier)) && is_within(candidate, later))
-            .unwrap_or(if value_of(last, key).is_none() {
-                last
-            } else {
-                earlier
-            });
-        exceeds_later |= !is_within(source, later);
-        let chosen = source
-            .iter()
-            .filter(|(name, _)| name.eq_ignore_ascii_case(key));
-        common.extend(chosen.map(|(name, value)| (name.clone(), value.clone())));
+            .find(|candidate| is_within(candidate, Some(earlier)) && is_within(candidate, later));
+        if let Some(source) = source {
+            let chosen = source
+                .iter()
+                .filter(|(name, _)| name.eq_ignore_ascii_case(key));
+            common.extend(chosen.map(|(name, value)| (name.clone(), value.clone())));
+        } else {
+            let mut names = last.keys().chain(earlier.keys());
+            let name = names
+                .find(|name| name.eq_ignore_ascii_case(key))
+                .unwrap_or(key);
+            common.insert(name.clone(), UNKNOWN_TAG_VALUE.to_owned());
+            has_conflict = true;
+        }
     }
-    CommonTags {
-        tags: common,
-        exceeds_later,
+    if later.is_none() {
+        // The unknown change may have added one of these tags.
+        for key in statements.iter().flat_map(keys_that_open_if_absent) {
+            if value_of(&common, key).is_none() {
+                common.insert(key.to_owned(), UNKNOWN_TAG_VALUE.to_owned());
+            }
+        }
     }
+    let mut tags = replaced(earlier, &common);
+    if tags.len() > TAGS_MAX
+        || earlier.contains_key(ALL_UNKNOWN_KEY)
+        || last.contains_key(ALL_UNKNOWN_KEY)
+    {
+        has_conflict |= tags.len() > TAGS_MAX;
+        tags = with_all_unknown(tags);
+    }
+    CommonTags { tags, has_conflict }
+}
+
+/// Adds the tag [`ALL_UNKNOWN_KEY`], and keeps the other tags that fit: options first, and unknown values last.
+fn with_all_unknown(mut tags: Tags) -> Tags {
+    tags.remove(ALL_UNKNOWN_KEY);
+    let mut kept: Vec<_> = tags.into_iter().collect();
+    kept.sort_by_key(|(key, value)| (!key.starts_with(OPTION_PREFIX), value == UNKNOWN_TAG_VALUE));
+    kept.truncate(TAGS_MAX - 1);
+    kept.push((ALL_UNKNOWN_KEY.to_owned(), UNKNOWN_TAG_VALUE.to_owned()));
+    kept.into_iter().collect()
+}
+
+/// The keys of the tags whose absence lets an `Allow` apply, or keeps a `Deny` from applying.
+fn keys_that_open_if_absent(statement: &Value) -> impl Iterator<Item = &str> {
+    conditions(statement).filter_map(move |(operator, name, values)| {
+        let (prefix, key) = name.split_at_checked(CONDITION_PREFIX.len())?;
+        let is_tag = prefix.eq_ignore_ascii_case(CONDITION_PREFIX)
+            && (1..=KEY_LENGTH_MAX).contains(&key.chars().count());
+        (is_tag && holds(operator, items(values), None) != Some(is_denial(statement)))
+            .then_some(key)
+    })
 }
 
 fn value_of<'a>(tags: &'a Tags, key: &str) -> Option<&'a str> {
@@ -100,7 +151,7 @@ fn value_of<'a>(tags: &'a Tags, key: &str) -> Option<&'a str> {
 /// For each mention of a tag, whether this value lets an `Allow` apply or keeps a `Deny` from applying. `None` stands
 /// for an unknown outcome.
 fn openings(statements: &[Value], key: &str, value: Option<&str>) -> Vec<Option<bool>> {
-    let name = format!("aws:resourcetag/{key}");
+    let name = format!("{CONDITION_PREFIX}{key}");
     let variable = format!("${{{name}}}");
     let mut outcomes = Vec::new();
     for statement in statements {
@@ -119,6 +170,9 @@ fn openings(statements: &[Value], key: &str, value: Option<&str>) -> Vec<Option<
         {
             outcomes.push(value.is_none().then_some(false));
         }
+    }
+    if value == Some(UNKNOWN_TAG_VALUE) {
+        outcomes.fill(Some(false));
     }
     outcomes
 }
@@ -165,6 +219,24 @@ mod tests {
     }
 
     #[test]
+    fn all_tags_are_unknown_if_the_safe_tags_do_not_fit() {
+        let policy = r#"{"Statement":{"Effect":"Deny","Condition":{"StringEquals":{"aws:ResourceTag/Team":"a"}}}}"#;
+        let full: Tags = (0..TAGS_MAX)
+            .map(|number| (number.to_string(), String::new()))
+            .collect();
+        let marked = Tags::from([(ALL_UNKNOWN_KEY.to_owned(), UNKNOWN_TAG_VALUE.to_owned())]);
+        for (earlier, later) in [
+            (&full, None),
+            (&tags("a"), Some(&full)),
+            (&marked, Some(&full)),
+        ] {
+            let common = intersection(earlier, later, [policy].into_iter()).tags;
+            assert_eq!(common.len(), TAGS_MAX);
+            assert_eq!(common["hikyaku:all-tags"], UNKNOWN_TAG_VALUE);
+        }
+    }
+
+    #[test]
     fn a_tag_gets_the_value_that_allows_least() {
         for (effect, operator, wanted, earlier, later, expected) in [
             ("Allow", "StringEquals", "a", "a", Some(""), ""),
@@ -183,10 +255,13 @@ mod tests {
             ("Allow", "StringEquals", "a", "a", None, ""),
             ("Deny", "StringEquals", "a", "a", Some("b"), "a"),
             ("Deny", "StringEquals", "a", "", Some("a"), "a"),
-            ("Deny", "StringLike", "?", "a", Some("b"), "a"),
+            ("Deny", "StringLike", "?", "a", Some("b"), UNKNOWN_TAG_VALUE),
+            ("Deny", "StringEquals", "a", "", None, UNKNOWN_TAG_VALUE),
+            ("Deny", "StringEquals", "a", "b", None, UNKNOWN_TAG_VALUE),
+            ("Allow", "StringEquals", "a", "", None, ""),
             ("Deny", "StringEquals", "a", "a", None, "a"),
         ] {
-            let condition = json!({ operator: { "aws:ResourceTag/team": wanted } });
+            let condition = json!({ operator: { "aws:ResourceTag/Team": wanted } });
             let policy =
                 json!({ "Statement": { "Effect": effect, "Condition": condition } }).to_string();
             let common = intersection(

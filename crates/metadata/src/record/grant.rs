@@ -70,6 +70,21 @@ impl GrantRecord {
         }
     }
 
+    /// The record which says that a restore made this record's last change, and withheld a state with these terms.
+    /// Both records have the same changes, until the grant changes again.
+    #[must_use]
+    pub fn to_withheld(&self, terms: u64) -> Self {
+        let mut version = self.version.clone();
+        version.mark_secondary();
+        Self {
+            key: self.key.of_withheld(),
+            version,
+            base: 0,
+            standing: Standing::Orphaned(terms),
+            revision: 0,
+        }
+    }
+
     pub(crate) fn is_role_deletion(&self) -> bool {
         self.version.0.contains_key(&ROLE_DELETION)
     }
@@ -85,7 +100,7 @@ impl GrantKey {
     }
 
     /// That of the record of a role's unfinished deletion. Its digest differs between tenants.
-    pub(crate) fn of_role_deletion(role: &IamRoleKey) -> Self {
+    pub fn of_role_deletion(role: &IamRoleKey) -> Self {
         Self::new(
             role.tenant,
             &format!("deleted role {} {}", role.tenant, role.name),
@@ -95,6 +110,12 @@ impl GrantKey {
     /// The key of the record which says that this policy or subscription was deleted with its topic.
     pub(crate) fn of_deletion_with_topic(self) -> Self {
         Self::new(self.owner, &format!("deleted with topic {}", self.digest))
+    }
+
+    /// The key of this grant's [`GrantRecord::to_withheld`].
+    #[must_use]
+    pub fn of_withheld(self) -> Self {
+        Self::new(self.owner, &format!("withheld {}", self.digest))
     }
 
     /// That of the record whose version tells up to when the records of a tenant's former grants were dropped.

@@ -18,6 +18,9 @@ use std::collections::BTreeMap;
 /// Messages of one queue that may be in flight at once, on standard and FIFO alike.
 pub const IN_FLIGHT_LIMIT: u32 = 120_000;
 
+/// The most tags of a queue, as on SQS.
+pub const TAGS_MAX: usize = 50;
+
 /// One queue: its owner, its name, its descriptor and everything a client set on it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct QueueRecord {

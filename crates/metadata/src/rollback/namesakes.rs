@@ -175,6 +175,26 @@ impl Repair<'_> {
         self.before.grants.get(&key).is_some()
     }
 
+    /// Whether the owner has repeated `Subscribe` since the rollback. After an earlier repair, that request would have
+    /// created the subscription again.
+    fn was_subscribed_again(&self, subscription: &Arc<SubscriptionRecord>) -> bool {
+        let key = Grant::Subscription(subscription.clone())
+            .key()
+            .of_deletion_with_topic();
+        self.before.grants.get(&key).is_some_and(|deletion| {
+            self.now.repeated_at_ms(subscription) > deletion.version.changed_at_ms()
+        })
+    }
+
+    /// Whether the namesake would have let the owner subscribe. The topic may have been recreated to exclude another tenant.
+    fn admits_owner(&self, subscription: &SubscriptionRecord) -> bool {
+        subscription.owner == self.queue.tenant
+            || self.namesake.is_some_and(|namesake| {
+                namesake.settings.policy == self.queue.settings.policy
+                    && namesake.tags == self.queue.tags
+            })
+    }
+
     fn subscription_changes(&self, is_first: bool) -> Vec<GrantChange> {
         let later = self
             .namesake
@@ -184,13 +204,22 @@ impl Repair<'_> {
             .map(|record| (record.name_key(self.queue), record))
             .collect();
         let is_deletion_recorded = self.was_deleted_with_topic(&Grant::Policy(self.queue.clone()));
+        let last_record = |grant: Grant| self.lost_record(grant.name_key()?);
+        let namesake = Namesake {
+            queue: self.namesake,
+            deleted: last_record(Grant::Policy(self.queue.clone())),
+            deleted_tags: last_record(Grant::Tags(self.queue.clone())),
+        };
         let mut changes = Vec::new();
         for subscription in subscriptions_of(self.now, self.queue) {
             let key = subscription.name_key(self.queue);
             let grant = Grant::Subscription(subscription.clone());
             let is_unsubscribed = self.lost_record(key).is_some();
             let is_affected = if is_deletion_recorded {
-                self.was_deleted_with_topic(&grant) && (self.namesake.is_some() || is_unsubscribed)
+                self.was_deleted_with_topic(&grant)
+                    && (self.namesake.is_some()
+                        || is_unsubscribed
+                        || namesake.may_exclude(self.queue, subscription))
             } else {
                 // A subscription that the namesake merely lacks may have been added since the rollback.
                 later.contains_key(&key) || is_unsubscribed
@@ -199,10 +228,16 @@ impl Repair<'_> {
                 continue;
             }
             // An edit replaces the namesake's settings, but does not undo an unsubscription.
-            let is_confirmed = later
-                .get(&key)
-                .is_some_and(|record| record.state == SubscriptionState::Confirmed);
-            if is_first && is_confirmed && self.has_changed_since_rollback(&grant) {
+            let is_edited = is_first && self.has_changed_since_rollback(&grant);
+            let is_kept = match later.get(&key) {
+                Some(record) => is_edited && record.state == SubscriptionState::Confirmed,
+                None => {
+                    self.admits_owner(subscription)
+                        && (self.was_subscribed_again(subscription)
+                            || (is_edited && !is_unsubscribed))
+                }
+            };
+            if is_kept {
                 continue;
             }
             let wanted = later

@@ -51,6 +51,15 @@ impl ClusterState {
         }
         for (key, grant) in before {
             self.record_under_name(&grant);
+            if let Grant::Subscription(subscription) = &grant
+                && self
+                    .records
+                    .grants
+                    .get(&subscription.repetition_key())
+                    .is_some()
+            {
+                self.remove_grant_record(subscription.repetition_key());
+            }
             if !grant.kind().is_part() && self.records.has_parent(grant.parent()) {
                 self.record_change(key, grant.terms(), Standing::Revoked);
             } else if let Some(record) = self.records.grants.get(&key)
@@ -74,11 +83,16 @@ impl ClusterState {
     fn record_under_name(&mut self, grant: &Grant) {
         let named = match grant {
             Grant::Policy(queue) | Grant::Tags(queue) => {
-                let is_telling = !queue.settings.policy.is_empty()
-                    || self.records.grants.get(&grant.key()).is_some();
+                let has_record = |key: &GrantKey| self.records.grants.get(key).is_some();
+                let is_telling = |name_key: &GrantKey| {
+                    !queue.settings.policy.is_empty()
+                        || has_record(&grant.key())
+                        || (self.formats.supports(Feature::BlankNamesakes)
+                            && (grant.terms() != 0 || has_record(name_key)))
+                };
                 grant
                     .name_key()
-                    .filter(|_| is_telling)
+                    .filter(is_telling)
                     .map(|key| (key, queue.created_at_ms))
             }
             Grant::Subscription(subscription) => {

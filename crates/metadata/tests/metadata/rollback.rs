@@ -343,3 +343,108 @@ format!(r#"{{"Effect":"Allow","Principal":{{"AWS":"{account}"}},"Action":"sqs:*"
         );
     }
 }
+
+#[test]
+fn a_deleted_namesake_without_a_policy_revokes_from_level_20() {
+    for (level, is_shared) in [(FormatLevel(19), true), (FormatLevel::LATEST, false)] {
+        let mut lost = with_shared_queue(level);
+        lost.delete(2 * SECOND, QUEUE);
+        lost.create(100 * SECOND, "q");
+        lost.delete(101 * SECOND, NAMESAKE);
+        assert_eq!(is_shared_after_rollback(&lost), is_shared, "{level}");
+    }
+}
+
+#[test]
+fn a_name_that_never_had_a_policy_or_tags_leaves_no_record() {
+    let mut cluster = at_level(FormatLevel::LATEST);
+    cluster.create(SECOND, "q");
+    cluster.delete(2 * SECOND, QUEUE);
+    assert_eq!(
+        copy(&cluster.metadata, FormatLevel::LATEST)
+            .grants
+            .values()
+            .count(),
+        0
+    );
+}
+
+/// Whether a late process keeps a subscription that the recreated topic lacked. The topic was deleted in second 3.
+fn is_kept_after(change: SubscriptionChange, changed_at: u64, owner: u8) -> bool {
+    let mut record = topics::subscription(QUEUE, 1);
+    record.owner = crate::fixtures::tenant(owner);
+    let key = record.key;
+    let [mut lost, mut cluster] = [(); 2].map(|()| {
+        let mut cluster = at_level(FormatLevel::LATEST);
+        cluster.ask(SECOND, topics::create("t", None));
+        cluster.set(SECOND, QUEUE, with_policy(POLICY));
+        cluster.ask(SECOND, topics::subscribe(record.clone()));
+        cluster
+    });
+    lost.delete(3 * SECOND, QUEUE);
+    lost.ask(100 * SECOND, topics::create("t", None));
+
+    let revision = copy(&cluster.metadata, FormatLevel::LATEST).subscriptions[&key].revision;
+    cluster.ask(
+        changed_at,
+        ChangeSubscription {
+            key,
+            revision,
+            change,
+        }
+        .into(),
+    );
+    cluster.ask_all(201 * SECOND, plan(&lost, &cluster));
+    let records = copy(&cluster.metadata, FormatLevel::LATEST);
+    let is_kept = records.subscriptions.get(&key).is_some();
+    assert!(is_kept || records.repeated_at_ms(&record).is_none());
+    is_kept
+}
+
+#[test]
+fn an_edit_after_the_rollback_keeps_a_subscription_unless_the_namesake_excluded_its_owner() {
+    let filter = [("FilterPolicy".to_owned(), r#"{"k":["a"]}"#.to_owned())];
+    let edit = SubscriptionChange::Attributes(filter.into());
+    assert!(is_kept_after(edit.clone(), 200 * SECOND, 0));
+    assert!(!is_kept_after(edit, 200 * SECOND, 1));
+}
+
+#[test]
+fn a_repeated_subscribe_keeps_a_subscription_only_if_it_follows_the_rollback() {
+    assert!(is_kept_after(SubscriptionChange::Repeat, 200 * SECOND, 0));
+    assert!(!is_kept_after(SubscriptionChange::Repeat, 2 * SECOND, 0));
+    assert!(!is_kept_after(SubscriptionChange::Repeat, 200 * SECOND, 1));
+}
+
+#[test]
+fn a_deleted_namesake_with_another_policy_ends_the_subscriptions_of_other_tenants() {
+    for (owner, has_same_policy, is_kept) in [(1, false, false), (1, true, true), (0, false, true)]
+    {
+        let mut record = topics::subscription(QUEUE, 1);
+        record.owner = crate::fixtures::tenant(owner);
+        let [mut lost, mut cluster] = [(); 2].map(|()| {
+            let mut cluster = at_level(FormatLevel::LATEST);
+            cluster.ask(SECOND, topics::create("t", None));
+            cluster.set(SECOND, QUEUE, with_policy(POLICY));
+            cluster.ask(SECOND, topics::subscribe(record.clone()));
+            cluster
+        });
+        lost.delete(3 * SECOND, QUEUE);
+        lost.ask(100 * SECOND, topics::create("t", None));
+        let recreated = copy(&lost.metadata, FormatLevel::LATEST);
+        let namesake = recreated.queues.values().last().unwrap().descriptor.id;
+        if has_same_policy {
+            lost.set(100 * SECOND, namesake, with_policy(POLICY));
+        }
+        lost.delete(101 * SECOND, namesake);
+
+        cluster.ask_all(200 * SECOND, plan(&lost, &cluster));
+
+        let records = copy(&cluster.metadata, FormatLevel::LATEST);
+        assert_eq!(
+            records.subscriptions.get(&record.key).is_some(),
+            is_kept,
+            "{owner} {has_same_policy}"
+        );
+    }
+}

@@ -24,6 +24,11 @@ impl Catalogue {
         )
     }
 
+    /// The time of day of the last recorded repetition of a subscription's `Subscribe`, in ms.
+    pub fn repeated_at_ms(&self, subscription: &SubscriptionRecord) -> Option<u64> {
+        self.read().records.repeated_at_ms(subscription)
+    }
+
     fn hidden(&self, tenant: TenantId, name: &str) -> Option<Arc<QueueRecord>> {
         let state = self.read();
         let queue = state.hidden_names.get(&tenant)?.get(name)?;

@@ -9,8 +9,8 @@ use hikyaku_delivery::records::{delivery_policy_of, protocol_of, shown_endpoint,
 use hikyaku_delivery::routing::skipped;
 use hikyaku_delivery::{NamedQueue, QUEUE_NEEDS_POLICY};
 use hikyaku_metadata::{
-    Endpoint, QueueRecord, Subscribe, SubscriptionChange, SubscriptionKey, SubscriptionRecord,
-    SubscriptionState,
+    ChangeSubscription, Endpoint, Feature, QueueRecord, Subscribe, SubscriptionChange,
+    SubscriptionKey, SubscriptionRecord, SubscriptionState,
 };
 use hikyaku_queue::{Failure, SubscriptionId};
 use hikyaku_sns::archive::REPLAY_POLICY;
@@ -33,6 +33,9 @@ use super::queue_permissions::{
 };
 use super::replays;
 use crate::limits::quotas;
+
+/// The least time between two records of a repeated `Subscribe`, in ms. A rollback of the metadata takes longer.
+const REPETITION_INTERVAL_MS: u64 = 10_000;
 
 /// Subscribes an endpoint, or finds its subscription. Returns the ARN, and whether it is confirmed.
 pub(crate) async fn subscribe(
@@ -183,6 +186,7 @@ async fn find_or_add(
                     false => Err(error),
                 };
             }
+            record_repetition(call, existing).await;
             let renew = |it: &SubscriptionRecord| {
                 if it.state != SubscriptionState::Confirmed {
                     return Ok(Some(SubscriptionChange::Renew));
@@ -214,6 +218,27 @@ async fn find_or_add(
         call.refresh().await?;
     }
     Err(AwsError::throttled().into())
+}
+
+/// Records that a subscription is still wanted, so that a late repair of a rollback of the metadata keeps it.
+/// The subscription exists, so a failure does not fail the request.
+async fn record_repetition(call: &Call<'_>, record: &SubscriptionRecord) {
+    let catalogue = call.node.catalogue();
+    let now_ms = call.node.clock().wall_ms();
+    let is_recent = catalogue
+        .repeated_at_ms(record)
+        .is_some_and(|at_ms| now_ms.saturating_sub(at_ms) < REPETITION_INTERVAL_MS);
+    if is_recent || !catalogue.formats().supports(Feature::RepeatedSubscribes) {
+        return;
+    }
+    let command = ChangeSubscription {
+        key: record.key,
+        revision: record.revision,
+        change: SubscriptionChange::Repeat,
+    };
+    if let Err(error) = call.node.execute(command).await {
+        tracing::debug!(%error, "failed to record a repeated subscription");
+    }
 }
 
 /// A queue is the same in every region.

@@ -13,6 +13,7 @@ mod observability;
 mod other_callers;
 mod policies;
 mod regions;
+mod repetitions;
 mod signing;
 mod skip_reports;
 mod storage;

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use super::error::EventError;
-use crate::command::queue::tag_queue::TAGS_MAX;
 use crate::record::event_source::{DEFAULT_SOURCE_NAME, SourceKind};
 use crate::record::limits::{Limit, UNLIMITED};
+use crate::record::queue::TAGS_MAX;
 use crate::record::rule::RuleRecord;
 use crate::record::tenant_id::TenantId;
 use crate::state::ClusterState;

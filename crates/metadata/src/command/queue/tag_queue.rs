@@ -1,12 +1,10 @@
 //! TagQueue: adds tags, overwriting those of the same key.
 
 use crate::coded::{fields, variants};
+use crate::record::queue::TAGS_MAX;
 use crate::state::ClusterState;
 use hikyaku_queue::QueueId;
 use std::collections::BTreeMap;
-
-/// The most tags of a queue, as on SQS.
-pub const TAGS_MAX: usize = 50;
 
 /// Adds tags to a queue, all or none.
 #[derive(Debug, Clone, PartialEq, Eq)]

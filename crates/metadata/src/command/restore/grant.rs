@@ -48,7 +48,8 @@ pub enum GrantChange {
     Subscription(ChangeSubscription),
     /// Of a rule or its targets.
     Rule(ChangeRule),
-    /// Adds tags. Only the records of [`Feature::TagRecords`] lead to this change.
+    /// Adds tags. Only the records of [`Feature::TagRecords`] lead to this change, so the cluster has been
+    /// finalized. The level is not checked, because a rollback may have lowered it.
     Tag(TagQueue),
     /// Removes tags, likewise.
     Untag(UntagQueue),

@@ -2,9 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use hikyaku_queue::Feature;
+
 use super::error::TopicError;
 use super::limits;
 use crate::coded::{fields, variants};
+use crate::record::grant::Standing;
 use crate::record::subscription::{SubscriptionKey, SubscriptionState};
 use crate::state::ClusterState;
 
@@ -38,6 +41,8 @@ pub enum SubscriptionChange {
     },
     /// Removes it, with its buffer.
     Remove,
+    /// Only records that its owner has subscribed again. Needs [`Feature::RepeatedSubscribes`].
+    Repeat,
 }
 
 impl ChangeSubscription {
@@ -65,6 +70,12 @@ impl ChangeSubscription {
                 record.token = token;
             }
             SubscriptionChange::Remove => return Ok(state.remove_subscription(self.key)),
+            SubscriptionChange::Repeat => {
+                if state.formats.supports(Feature::RepeatedSubscribes) {
+                    state.record_change(record.repetition_key(), 0, Standing::Held);
+                }
+                return Ok(state.records.queues[&self.key.topic].descriptor.version);
+            }
         }
         Ok(state.put_subscription(record))
     }
@@ -78,4 +89,5 @@ variants!(SubscriptionChange, "change of a subscription", {
     3 => Renew,
     4 => Deactivate { token },
     5 => Remove,
+    6 => Repeat,
 });
