@@ -144,6 +144,11 @@ impl Machine {
         Some(self.log()?.stats().damage.open)
     }
 
+    /// The memory that log entries take, including those that wait for the disk.
+    pub fn cache_bytes(&self) -> u64 {
+        self.log().map_or(0, |log| log.stats().cache_bytes)
+    }
+
     /// Whether this node can bring a new replica up to date only with a snapshot.
     pub fn has_purged_every_group(&self) -> bool {
         self.log().is_some_and(|log| {

@@ -120,6 +120,16 @@ const CASES: &[Case] = cases! {
         connectivity::leader_is_partly_reachable;
     "long::scenario_a_leader_is_elected_on_slow_disks" =>
         slowness::election_on_slow_disks;
+    "long::scenario_a_leader_with_a_hung_disk_gives_way" =>
+        |seed| scenarios::hung_disks::a_leader_hangs(seed, hikyaku_storage::Hang::ReadsAndFlushes);
+    "long::scenario_a_leader_with_hung_reads_gives_way" =>
+        |seed| scenarios::hung_disks::a_leader_hangs(seed, hikyaku_storage::Hang::Reads);
+    "long::scenario_a_metadata_leader_with_hung_flushes_gives_way" =>
+        scenarios::hung_disks::the_metadata_leader_hangs;
+    "long::scenario_hung_disks_on_all_nodes_cause_no_election_and_no_dead_letter" =>
+        scenarios::hung_disks::all_disks_hang;
+    "long::scenario_hung_reads_stop_no_sends_while_a_node_is_down" =>
+        scenarios::hung_disks::reads_hang_while_a_node_is_down;
     "scenario_acknowledged_messages_survive_a_power_cut_of_all_nodes" =>
         |seed| power::all_nodes_lose_power(seed, power::Flushes::Complete);
     "scenario_acknowledged_messages_survive_a_power_cut_during_a_flush" =>

@@ -35,6 +35,15 @@ const RUNBOOKS = [
     ],
   },
   {
+    signs: ["disk_stalled"],
+    manual: "recovery.md#hung-disk",
+    steps: [
+      "Postpone upgrades and restarts of the other nodes.",
+      "Check the volume at its provider, and the node's kernel log. The node recovers without a restart when its disk responds.",
+      "If the disk does not return, replace the node.",
+    ],
+  },
+  {
     signs: ["accepts no new messages"],
     manual: "recovery.md#full-disk",
     steps: [

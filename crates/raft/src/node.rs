@@ -9,7 +9,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
 use hikyaku_proto::node as wire;
-use hikyaku_storage::{DiskSpace, Log, Work};
+use hikyaku_storage::{DiskSpace, DiskWatchdog, Log, Work};
 use hikyaku_tasks::{Mutex, Task};
 use tokio::sync::watch;
 use tonic::Request;
@@ -22,6 +22,7 @@ use crate::group::election_timer::Elections;
 use crate::group::fast_failover::FastFailover;
 use crate::group::fetch::BodyFetcher;
 use crate::group::heartbeats;
+use crate::group::hung_disk;
 use crate::group::maintenance;
 use crate::group::open::{DropGroupError, GroupSpec, Hosting, OpenGroupError, Opener};
 use crate::group::repair;
@@ -192,6 +193,8 @@ impl RaftNode {
             // It goes on as long as anything is sent: what still leads during a stop is still heard.
             self.sessions
                 .keep(supervisor.spawn_critical("heartbeats", run));
+            let watchdog = hung_disk::run(self.directory.clone(), self.log.clone());
+            self.own(supervisor.spawn_critical("disk_watchdog", watchdog));
             let checker = Checker {
                 directory: self.directory.clone(),
                 peers: self.peers().clone(),
@@ -384,6 +387,16 @@ impl RaftNode {
     /// Whether the log takes new message bodies; entries without bodies fit its reserve.
     pub fn has_room(&self) -> bool {
         self.log.has_room()
+    }
+
+    /// Whether so many entries wait in memory for the disk that new message bodies should wait.
+    pub fn is_backlogged(&self) -> bool {
+        self.log.is_backlogged()
+    }
+
+    /// Tells whether this node's disk completes its calls.
+    pub fn disk(&self) -> &DiskWatchdog {
+        self.log.watchdog()
     }
 
     /// Reports to the leaders of this node's groups whose messages it has no memory for.

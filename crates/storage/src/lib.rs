@@ -35,6 +35,7 @@ pub use disk::fault::{Fault, Hang, Operation};
 pub use disk::real::RealDisk;
 pub use disk::sim::{CrashKind, SimDisk};
 pub use disk::space::{DiskSpace, SpaceLevel};
+pub use disk::watchdog::{DiskState, DiskWatchdog};
 pub use disk::{Disk, DiskFile, is_full};
 pub use error::{CheckpointError, ClaimError, OpenError, ReadError};
 pub use integrity::damage::{Damages, Grade};

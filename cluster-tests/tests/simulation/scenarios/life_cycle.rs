@@ -16,16 +16,16 @@ use crate::options::client::Message;
 use crate::runner::Outcome;
 use crate::site::Topology;
 
-const CRITICAL: &str = "admin_listener client_listener elections fast_failover heartbeats peer_listener peer_stream \
+const CRITICAL: &str = "admin_listener client_listener disk_watchdog elections fast_failover heartbeats peer_listener peer_stream \
     replica_placement restart_monitor";
 
 /// Without the jobs `tick`, `replay`, `redrive`, `delivery_turn` and `webhook`, which panic in the tests of their features.
 const RESTARTING: &str = "address_search announcement audit_log catalogue catalogue_cache catalogue_check catch_up \
-    checkpoints clock_monitor connectivity credential_reload delivery_turns dissemination format_level full_disk \
+    checkpoints clock_monitor connectivity credential_reload delivery_turns disk_monitor dissemination format_level full_disk \
     group_bootstrap issuer_keys join_monitor key_monitor key_use leader_route memory_monitor metadata_leader outbox partition_leader \
     peer_watch raft_group reconciler redrives relay repair replays replica_balancer rule_timers settings_sync \
     skip_reports snapshot_monitor spread_scaler stale_replica_check tenant_activity tenant_demand ticks time_notes time_series \
-    two_voters undelivered_messages unknown_issuer_keys usage_reports usage_roll_up volume_monitor webhooks zone_monitor";
+    two_voters undelivered_messages unknown_issuer_keys unreadable_monitor usage_reports usage_roll_up volume_monitor webhooks zone_monitor";
 
 /// Every kind of task panics: the restarting ones at their start and again under load, and then each critical one.
 pub fn panics(seed: u64) -> Outcome {

@@ -14,6 +14,7 @@ pub mod encryption;
 mod fanouts;
 pub mod flow_control;
 mod histories;
+pub mod hung_disks;
 pub mod large_state;
 pub mod life_cycle;
 pub mod limits;

@@ -27,6 +27,13 @@ pub fn reduces_fault_tolerance(condition: &wire::Condition) -> bool {
     ConditionKind::from_name(&condition.kind).is_none_or(ConditionKind::reduces_fault_tolerance)
 }
 
+/// Whether a node reports that its disk stalls.
+pub fn has_stalled_disk(survey: &wire::Survey, node: u64) -> bool {
+    let kind = ConditionKind::DiskStalled.name();
+    let mut conditions = survey.conditions.iter();
+    conditions.any(|condition| condition.node == node && condition.kind == kind)
+}
+
 /// Whether the condition is to be expected on healthy nodes, given that a node is down or a quorum is lost.
 pub fn is_symptom(condition: &wire::Condition, node_down: bool, quorum_lost: bool) -> bool {
     use ConditionKind as Kind;
@@ -50,6 +57,7 @@ pub fn is_symptom(condition: &wire::Condition, node_down: bool, quorum_lost: boo
         | Kind::EncryptionPending
         | Kind::KeyMissing
         | Kind::KeyServiceUnreachable
+        | Kind::DiskStalled
         | Kind::MemoryExhausted => false,
     })
 }

@@ -30,7 +30,10 @@ pub fn problems(survey: &wire::Survey) -> Vec<String> {
     problems.extend(members.filter_map(|node| blocked_departure(survey, node)));
     for node in &survey.nodes {
         let behind = node.lags.iter().filter(|it| !is_lost(it.partition));
-        problems.extend(behind.map(|lag| lags(node, lag)));
+        // The advice for a lag is a restart, which would need the same disk.
+        if !conditions::has_stalled_disk(survey, node.node) {
+            problems.extend(behind.map(|lag| lags(node, lag)));
+        }
     }
     let wanted = wanted_replicas(survey);
     for group in survey.groups.iter().filter(|it| !is_lost(it.partition)) {
@@ -371,6 +374,7 @@ mod tests {
             (2, "inbound_unreachable", "node", 0),
             (2, "peer_unreachable", "node", 0),
             (2, "memory_exhausted", "node", 0),
+            (2, "disk_stalled", "node", 0),
             (2, "of_a_later_release", "node", 0),
             (2, "join_stalled", "node", 1),
             (9, "peer_unreachable", "router", 1),
@@ -385,6 +389,18 @@ mod tests {
             assert!(problem.contains(&format!("{kind} (detail): ")), "{problem}");
             assert_eq!(may_fail(&survey), tolerated, "{kind}");
         }
+    }
+
+    #[test]
+    fn a_lag_behind_a_stalled_disk_is_no_separate_problem() {
+        let mut survey = healthy();
+        survey.nodes[1].lags.push(wire::Lag {
+            partition: Some(0),
+            entries: 12,
+        });
+        survey.conditions.push(condition(2, "disk_stalled"));
+        let [problem] = problems(&survey).try_into().unwrap();
+        assert!(problem.contains("disk_stalled"), "{problem}");
     }
 
     #[test]

@@ -59,6 +59,9 @@ impl ClusterView {
 
     /// Asks a group that is led here to transfer leadership to a node. Returns whether it was asked.
     pub async fn transfer_here(&self, group: u64, node: u64) -> bool {
+        if self.conditions.has_stalled_disk(node) {
+            return false;
+        }
         if group == METADATA_GROUP {
             return match self.control.route().replica() {
                 Some(group) => transfer(&group, node).await,

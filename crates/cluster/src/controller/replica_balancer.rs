@@ -89,6 +89,11 @@ impl ReplicaBalancer {
             let mut seen = self.observed(metadata, since);
             transfers.observe(&seen.leaders);
             let nodes = seen.silent_ms.keys().copied();
+            for node in nodes.clone() {
+                if self.view.conditions.has_stalled_disk(node) {
+                    transfers.stalled(node);
+                }
+            }
             seen.failed_to_lead = nodes.filter(|node| !transfers.allows(*node)).collect();
             plan(metadata, &seen, &self.limits)
         });

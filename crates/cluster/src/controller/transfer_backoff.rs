@@ -2,6 +2,8 @@
 //!
 //! A node with a much slower disk than the other voters loses the election that a transfer starts, and each attempt
 //! leaves a group without a leader for a second or two.
+//!
+//! A node whose disk has stalled also has to wait, because its next stall would interrupt its groups again.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,9 +18,17 @@ const OUTCOME_LIMIT: Duration = Duration::from_secs(15);
 /// The pauses after failed transfers.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(15), Duration::from_secs(3_600));
 
-/// The last transfer to each node, until it is seen to have succeeded.
+/// The pause after a disk has stalled.
+const STALL_PAUSE: Duration = Duration::from_secs(600);
+
+/// Decides which nodes may get leadership.
 #[derive(Default)]
-pub struct TransferBackoff(BTreeMap<u64, Unconfirmed>);
+pub struct TransferBackoff {
+    /// The last transfer to each node, until it is seen to have succeeded.
+    unconfirmed: BTreeMap<u64, Unconfirmed>,
+    /// When each node last reported a stalled disk.
+    stalled_at: BTreeMap<u64, Instant>,
+}
 
 struct Unconfirmed {
     group: GroupKey,
@@ -29,9 +39,12 @@ struct Unconfirmed {
 impl TransferBackoff {
     /// Records that the leader of `group` began a transfer to `node`.
     pub fn started(&mut self, group: GroupKey, node: u64) {
-        let attempts = self.0.get(&node).map_or(1, |last| last.attempts + 1);
+        let attempts = self
+            .unconfirmed
+            .get(&node)
+            .map_or(1, |last| last.attempts + 1);
         let started = Instant::now();
-        self.0.insert(
+        self.unconfirmed.insert(
             node,
             Unconfirmed {
                 group,
@@ -41,15 +54,24 @@ impl TransferBackoff {
         );
     }
 
+    /// Records that `node` reports a stalled disk.
+    pub fn stalled(&mut self, node: u64) {
+        self.stalled_at.insert(node, Instant::now());
+    }
+
     /// Forgets the transfers that have succeeded.
     pub fn observe(&mut self, leaders: &BTreeMap<GroupKey, u64>) {
-        self.0
+        self.unconfirmed
             .retain(|node, it| leaders.get(&it.group) != Some(node));
     }
 
     /// Whether another leadership may be transferred to `node`.
     pub fn allows(&self, node: u64) -> bool {
-        let last = self.0.get(&node);
+        let stalled_at = self.stalled_at.get(&node);
+        if stalled_at.is_some_and(|at| at.elapsed() < STALL_PAUSE) {
+            return false;
+        }
+        let last = self.unconfirmed.get(&node);
         last.is_none_or(|it| {
             it.started.elapsed() >= OUTCOME_LIMIT + BACKOFF.pause_after(it.attempts)
         })
@@ -59,6 +81,15 @@ impl TransferBackoff {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn a_node_gets_no_leadership_for_a_while_after_a_stall() {
+        let mut transfers = TransferBackoff::default();
+        transfers.stalled(2);
+        assert!(!transfers.allows(2) && transfers.allows(3));
+        tokio::time::advance(STALL_PAUSE).await;
+        assert!(transfers.allows(2));
+    }
 
     #[tokio::test(crate = "seeded", start_paused = true)]
     async fn failures_double_the_pause_and_a_success_ends_it() {

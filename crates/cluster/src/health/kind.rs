@@ -19,6 +19,8 @@ pub enum ConditionKind {
     InboundUnreachable,
     /// The memory budget for queue state is used up.
     MemoryExhausted,
+    /// The disk leaves reads or flushes pending for seconds.
+    DiskStalled,
     /// Snapshot transfers fail repeatedly.
     SnapshotFailing,
     /// A joining replica makes no progress.
@@ -47,7 +49,7 @@ pub enum ConditionKind {
 
 impl ConditionKind {
     /// Every kind.
-    pub const ALL: [Self; 20] = [
+    pub const ALL: [Self; 21] = [
         Self::StaleVolume,
         Self::DivergedReplica,
         Self::CatalogueStale,
@@ -56,6 +58,7 @@ impl ConditionKind {
         Self::PeerUnreachable,
         Self::InboundUnreachable,
         Self::MemoryExhausted,
+        Self::DiskStalled,
         Self::SnapshotFailing,
         Self::JoinStalled,
         Self::KeyMissing,
@@ -81,6 +84,7 @@ impl ConditionKind {
             Self::PeerUnreachable => "peer_unreachable",
             Self::InboundUnreachable => "inbound_unreachable",
             Self::MemoryExhausted => "memory_exhausted",
+            Self::DiskStalled => "disk_stalled",
             Self::SnapshotFailing => "snapshot_failing",
             Self::JoinStalled => "join_stalled",
             Self::KeyMissing => "key_missing",
@@ -123,6 +127,9 @@ impl ConditionKind {
             }
             Self::MemoryExhausted => {
                 "let consumers catch up, or raise the memory limit and `limits.memory_bytes`"
+            }
+            Self::DiskStalled => {
+                "check the volume and the kernel log; the node recovers without a restart when its disk responds"
             }
             Self::SnapshotFailing => {
                 "check the log, free disk space and release of the receiving node"
@@ -168,6 +175,7 @@ impl ConditionKind {
             | Self::DivergedReplica
             | Self::PeerUnreachable
             | Self::InboundUnreachable
+            | Self::DiskStalled
             | Self::MemoryExhausted => true,
             Self::CatalogueStale
             | Self::OrphanedMessages

@@ -78,6 +78,15 @@ impl Conditions {
         self.state().raised.get(&kind).cloned()
     }
 
+    /// Whether another node has recently reported to this one that its disk stalls.
+    pub(crate) fn has_stalled_disk(&self, node: u64) -> bool {
+        self.state().reported.iter().any(|(at, condition)| {
+            condition.node == node
+                && condition.kind == ConditionKind::DiskStalled.name()
+                && at.elapsed() < REPORT_LIFETIME
+        })
+    }
+
     /// The conditions of this process, whose id is `node`, for a Watch request.
     pub(crate) fn report(&self, node: u64) -> wire::HealthReport {
         let state = self.state();

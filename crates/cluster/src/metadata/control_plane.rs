@@ -218,7 +218,10 @@ impl ControlPlane {
     /// Whether this node leads the metadata and has heard from no majority lately.
     fn is_cut_off(&self) -> bool {
         let group = self.route.replica();
-        group.is_some_and(|group| group.is_cut_off(CUT_OFF_AFTER))
+        // After a resignation, the core counts itself as the leader until its disk returns.
+        group.is_some_and(|group| {
+            group.leadership().leader_node.is_some() && group.is_cut_off(CUT_OFF_AFTER)
+        })
     }
 
     /// Runs a command at the leader, wherever that is. Returns when this node's copy shows its effect.
@@ -273,8 +276,12 @@ impl ControlPlane {
     async fn attempt(&self, envelope: &Envelope, deadline: Instant) -> Option<Executed> {
         let leader = self.route.leader().node?;
         if leader == self.node {
-            return tokio::time::timeout_at(deadline, self.execute_here(envelope))
-                .await
+            // A leader whose disk hangs does not learn the outcome of its last entries.
+            let executed = tokio::time::timeout_at(deadline, self.execute_here(envelope));
+            return self
+                .route
+                .unless_replaced(leader, executed)
+                .await?
                 .ok()?
                 .ok();
         }
@@ -423,7 +430,8 @@ impl ControlPlane {
             let leader = route.leader().node?;
             if leader == node {
                 let group = route.replica()?;
-                let barrier = tokio::time::timeout(ATTEMPT_LIMIT, group.read_barrier()).await;
+                let barrier = tokio::time::timeout(ATTEMPT_LIMIT, group.read_barrier());
+                let barrier = route.unless_replaced(leader, barrier).await?;
                 return Some(barrier.ok()?.ok()?.index);
             }
             let request = wire::BarrierRequest {

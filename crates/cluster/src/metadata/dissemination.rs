@@ -261,10 +261,11 @@ impl Dissemination {
 
     /// Whether the replica here keeps the copy of the metadata up to date. A replica that is joining or
     /// leaving the group falls behind. So does one that was removed while this node was away, since the group
-    /// does not tell it.
+    /// does not tell it, and one whose disk stalls.
     fn votes_on_metadata(&self) -> bool {
         let is_current = self.view.catalogue.is_confirmed_within(CHECK_INTERVAL * 2);
-        if !is_current || !self.view.control.hears_leader() {
+        let is_stalled = self.view.conditions.is_raised(ConditionKind::DiskStalled);
+        if !is_current || is_stalled || !self.view.control.hears_leader() {
             return false;
         }
         let Some(replicas) = self.view.catalogue.replicas(GroupKey::Metadata) else {

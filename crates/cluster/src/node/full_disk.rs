@@ -7,7 +7,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_raft::{DiskSpace, Group, Machine, Peers, until_tick};
+use hikyaku_raft::{DiskSpace, Group, Machine, until_tick};
 use tokio::sync::watch;
 
 use crate::metadata::cluster_view::ClusterView;
@@ -24,29 +24,30 @@ pub async fn transfer_while_full(view: Arc<ClusterView>, mut space: watch::Recei
             return;
         }
         if let Some(group) = view.control.route().replica() {
-            transfer_leadership(&group, &view.peers).await;
+            transfer_leadership(&group, &view).await;
         }
         let routes = view.router.routes().iter();
         let led: Vec<_> = routes.filter_map(|route| route.replica()).collect();
         for partition in led {
-            transfer_leadership(partition.group(), &view.peers).await;
+            transfer_leadership(partition.group(), &view).await;
         }
         tokio::time::sleep(until_tick(INTERVAL)).await;
     }
 }
 
-async fn transfer_leadership<M: Machine>(group: &Group<M>, peers: &Peers) {
+async fn transfer_leadership<M: Machine>(group: &Group<M>, view: &ClusterView) {
     if !group.leadership().serving {
         return;
     }
+    let is_fit = |node| view.peers.has_space(node) && !view.conditions.has_stalled_disk(node);
     // All nodes with space are equally good. This spreads the groups over them.
     let place = |node: u64| (node ^ group.id()).wrapping_mul(0x9e37_79b9_7f4a_7c15);
-    let successor = group.best_successor(false, |node| (peers.has_space(node), place(node)));
+    let successor = group.best_successor(false, |node| (is_fit(node), place(node)));
     let Some(successor) = successor else {
         return;
     };
     let node = group.voters().get(&successor).copied();
-    if !node.is_some_and(|node| peers.has_space(node)) {
+    if !node.is_some_and(is_fit) {
         return;
     }
     let asked = group.transfer_leader(successor).await;

@@ -3,16 +3,17 @@
 //! The successor is the voter whose node was restarted last: when nodes are restarted one after another, that
 //! one will not be restarted again, so leadership moves only once. If it lacks more than a moment's entries,
 //! it gets some seconds to catch up while this node goes on leading. After that, a voter that has caught up
-//! is taken. Nodes with a full disk come last. This is tried again until the time is over, or no majority is left
+//! is taken. Nodes with a full or stalled disk come last. This is tried again until the time is over, or no majority is left
 //! to elect a successor. The groups that are left elect a leader a second or two after this node has stopped.
 
 use std::time::Duration;
 
 use futures_util::future::OptionFuture;
 use hikyaku_metadata::GroupKey;
-use hikyaku_raft::{Group, Machine, Peers};
+use hikyaku_raft::{Group, Machine};
 use tokio::time::{Instant, timeout_at};
 
+use crate::metadata::cluster_view::ClusterView;
 use crate::node::Node;
 use crate::router::leader_table::CUT_OFF_AFTER;
 
@@ -49,14 +50,14 @@ impl Node {
     /// Other nodes may give leadership back afterwards, so the node should stop at once.
     pub async fn transfer_leadership(&self, limit: Duration) -> TransferReport {
         let deadline = Instant::now() + limit;
-        let peers = &self.view().peers;
+        let view = self.view();
         let metadata = self.control().route().replica().map(|group| async move {
-            let outcome = transfer_leadership(&group, peers, deadline).await;
+            let outcome = transfer_leadership(&group, view, deadline).await;
             (GroupKey::Metadata, outcome)
         });
         let partitions = self.partitions();
         let transfers = partitions.iter().map(|partition| async move {
-            let outcome = transfer_leadership(partition.group(), peers, deadline).await;
+            let outcome = transfer_leadership(partition.group(), view, deadline).await;
             (GroupKey::Partition(partition.partition()), outcome)
         });
         let (metadata, partitions) = tokio::join!(
@@ -79,7 +80,7 @@ impl Node {
 
 async fn transfer_leadership<M: Machine>(
     group: &Group<M>,
-    peers: &Peers,
+    view: &ClusterView,
     deadline: Instant,
 ) -> Outcome {
     let mut leadership = group.watch_leadership();
@@ -96,7 +97,13 @@ async fn transfer_leadership<M: Machine>(
             return Outcome::Left;
         }
         let now = Instant::now();
-        let preference = |node| (peers.has_space(node), peers.reached(node));
+        let preference = |node| {
+            (
+                !view.conditions.has_stalled_disk(node),
+                view.peers.has_space(node),
+                view.peers.reached(node),
+            )
+        };
         let successor = group.best_successor(now < catch_up_until, preference);
         if let Some(successor) = successor {
             // An error means that this node no longer leads the group, which the check below finds.

@@ -204,7 +204,8 @@ impl LocalReplicas {
     /// Reports all replicas that were placed here when the records of this node were lost. Nothing may be
     /// opened before that, not even a replica that is joining: it may have voted already.
     async fn report_lost(&self) -> bool {
-        match self.raft.lost_its_records() {
+        let raft = Arc::clone(&self.raft);
+        match hikyaku_tasks::blocking(move || raft.lost_its_records()).await {
             Ok(false) => return true,
             Ok(true) => {}
             Err(error) => {

@@ -4,6 +4,7 @@ mod announcement;
 mod catch_up;
 mod clock_monitor;
 mod connectivity;
+mod disk_monitor;
 mod first_members;
 mod full_disk;
 mod join_monitor;

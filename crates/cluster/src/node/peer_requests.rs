@@ -1,5 +1,6 @@
 //! Answers the requests of other nodes.
 
+use std::pin::pin;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -123,7 +124,11 @@ impl PeerRequestHandler {
                     let record = self.view.catalogue.get(unread.queue);
                     let owner = record.map_or(TenantId::NONE, |record| record.tenant);
                     let share = self.view.body_memory_of(owner);
-                    let mut read = match handle.read_bodies(unconfirmed, &share, most_bytes).await {
+                    let read = pin!(handle.read_bodies(unconfirmed, &share, most_bytes));
+                    let Some(read) = handle.unless_disk_hangs(read).await else {
+                        return retry(None, false);
+                    };
+                    let mut read = match read {
                         Ok(read) => read,
                         Err(NoRoom { bytes }) => {
                             return refused(wire::Reason::Overloaded, bytes as u64);

@@ -13,6 +13,7 @@ use super::announcement::announce;
 use super::catch_up::{CatchUp, JOINING};
 use super::clock_monitor::monitor_clocks;
 use super::connectivity::maintain_connectivity;
+use super::disk_monitor::monitor_disk;
 use super::full_disk::transfer_while_full;
 use super::join_monitor::monitor_joins;
 use super::local_replicas::LocalReplicas;
@@ -255,6 +256,9 @@ impl Node {
             }),
             supervisor.spawn_restarting("volume_monitor", both.clone(), |(view, raft)| {
                 monitor_volume(view, raft)
+            }),
+            supervisor.spawn_restarting("disk_monitor", both.clone(), |(view, raft)| {
+                monitor_disk(view, raft)
             }),
             supervisor.spawn_restarting("full_disk", both.clone(), |(view, raft)| {
                 transfer_while_full(view, raft.watch_space())

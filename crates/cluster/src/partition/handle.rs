@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use hikyaku_queue::{Command, Counts, Delivery, Name, Operation, Outboxes, PartitionId, QueueId};
-use hikyaku_raft::{Group, Leadership, ReadError};
+use hikyaku_raft::{DiskState, Group, Leadership, ReadError};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -203,6 +203,15 @@ impl PartitionHandle {
         match read.refused_bytes.filter(|_| delivered.is_empty()) {
             Some(bytes) => Err(NoRoom { bytes }),
             None => Ok(delivered),
+        }
+    }
+
+    /// Awaits a read, or returns `None` once the disk hangs. Dropping the read then returns its deliveries, uncounted.
+    pub async fn unless_disk_hangs<T>(&self, read: impl Future<Output = T> + Unpin) -> Option<T> {
+        tokio::select! {
+            biased;
+            result = read => Some(result),
+            () = self.group.disk().reaches(DiskState::Hung) => None,
         }
     }
 

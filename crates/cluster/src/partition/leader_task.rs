@@ -9,6 +9,7 @@ mod forced;
 mod memory;
 mod observations;
 mod proposing;
+mod slow_disk;
 mod timers;
 mod turn_asks;
 mod turns;
@@ -38,6 +39,7 @@ use super::long_polls::LongPolls;
 use super::message_rates::RateCounter;
 use super::pacing::Pacing;
 use super::pending_deliveries::PendingDeliveries;
+use super::proposal::Proposal;
 use super::return_path::ToLeader;
 use super::timer_rounds::TimerRounds;
 use super::unconfirmed_deliveries::ReturnPath;
@@ -86,7 +88,6 @@ impl Default for PartitionLimits {
     }
 }
 
-type Proposal = BoxFuture<'static, (Result<Applied<Vec<Outcome>>, ProposeError>, Vec<Call>)>;
 type Fetch = BoxFuture<'static, (QueueId, Result<Option<Descriptor>, ControlUnavailable>)>;
 
 /// The state of the task. [`LeaderTask::new`] makes it.

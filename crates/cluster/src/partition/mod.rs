@@ -29,6 +29,7 @@ mod message_rates;
 mod pacing;
 mod peek;
 mod pending_deliveries;
+mod proposal;
 mod receive_throttle;
 mod return_path;
 mod timer_rounds;

@@ -3,7 +3,7 @@
 //! A receive hides its messages before the size of their bodies is known, and returns those that do not fit. In
 //! between, the queue looks empty to other receives. These wait for the outcome, and are throttled if messages return.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -25,6 +25,8 @@ pub struct PendingDeliveries(BTreeMap<QueueId, Vec<Pending>>);
 struct Pending {
     receive: RequestId,
     since: Instant,
+    /// The log time at which the visibility timeout ends.
+    visible_at_ms: u64,
     /// Closed when the bodies have been read.
     lacks_memory: watch::Receiver<bool>,
 }
@@ -38,7 +40,12 @@ pub struct Contention(Vec<watch::Receiver<bool>>);
 
 impl PendingDeliveries {
     /// Tracks the delivery of a receive that has been applied.
-    pub fn track(&mut self, queue: QueueId, receive: RequestId) -> DeliveryGuard {
+    pub fn track(
+        &mut self,
+        queue: QueueId,
+        receive: RequestId,
+        visible_at_ms: u64,
+    ) -> DeliveryGuard {
         let (guard, lacks_memory) = watch::channel(false);
         let pending = self.0.entry(queue).or_default();
         // Pruning only before the vector grows keeps the cost of a receive constant.
@@ -48,6 +55,7 @@ impl PendingDeliveries {
         pending.push(Pending {
             receive,
             since: Instant::now(),
+            visible_at_ms,
             lacks_memory,
         });
         DeliveryGuard(guard)
@@ -65,6 +73,16 @@ impl PendingDeliveries {
         let pending = self.0.get(&queue).into_iter().flatten();
         let pending = pending.filter(|it| it.may_return());
         Contention(pending.map(|it| it.lacks_memory.clone()).collect())
+    }
+
+    /// The queues with a pending delivery whose visibility timeout has ended by the log time `at_ms`.
+    pub fn overdue_queues(&self, at_ms: u64) -> BTreeSet<QueueId> {
+        let is_overdue = |pending: &Pending| pending.visible_at_ms <= at_ms && pending.may_return();
+        let overdue = self
+            .0
+            .iter()
+            .filter(|(_, pending)| pending.iter().any(is_overdue));
+        overdue.map(|(queue, _)| *queue).collect()
     }
 
     /// Forgets completed and expired deliveries.

@@ -1,5 +1,6 @@
 //! The outcome of one attempt to run a command, at a leader here or on another node.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -36,9 +37,10 @@ pub(super) async fn local_attempt(
             unconfirmed: Some(unconfirmed),
             ..
         }) => {
-            let read = handle
-                .read_bodies(unconfirmed, memory, memory.response_bytes_max())
-                .await;
+            let read = pin!(handle.read_bodies(unconfirmed, memory, memory.response_bytes_max()));
+            let Some(read) = handle.unless_disk_hangs(read).await else {
+                return Attempt::Again { no_effect: false };
+            };
             let found = read.map(|delivered| Found { reply, delivered });
             Attempt::Done(found.map_err(|NoRoom { bytes }| CallError::NoRoom { bytes }))
         }

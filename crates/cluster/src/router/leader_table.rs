@@ -35,6 +35,7 @@ pub struct GroupRoute<H> {
     clock: Arc<LogClock>,
     replica: RwLock<Option<H>>,
     is_diverged: AtomicBool,
+    is_stalled: AtomicBool,
 }
 
 impl<H: Clone> GroupRoute<H> {
@@ -46,6 +47,7 @@ impl<H: Clone> GroupRoute<H> {
             clock: Arc::new(LogClock::new(clock)),
             replica: RwLock::default(),
             is_diverged: AtomicBool::new(false),
+            is_stalled: AtomicBool::new(false),
         }
     }
 
@@ -113,6 +115,11 @@ impl<H: Clone> GroupRoute<H> {
         self.is_diverged.store(is_diverged, Ordering::Relaxed);
     }
 
+    /// While the local disk stalls, the local replica may miss its leader, so announcements count as on a router.
+    pub fn set_stalled(&self, is_stalled: bool) {
+        self.is_stalled.store(is_stalled, Ordering::Relaxed);
+    }
+
     /// Sets or removes the replica here.
     pub fn set_replica(&self, replica: Option<H>) {
         *self.replica.write() = replica;
@@ -145,7 +152,7 @@ impl<H: Clone> GroupRoute<H> {
     /// it has not heard of the term or of its leader: it may be joining or leaving the group.
     pub fn announced(&self, node: u64, term: u64, now_ms: u64) {
         let known = self.leader();
-        let hosted = self.is_hosted();
+        let hosted = self.is_hosted() && !self.is_stalled.load(Ordering::Relaxed);
         let knows = hosted && known.term == term && known.node.is_some();
         // Any leader is better than none: a restore from disk images turns terms back, and a replica that was removed may
         // keep a term that its group never had. The term of a diverged replica belongs to another history.

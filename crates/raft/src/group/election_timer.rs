@@ -53,7 +53,7 @@ impl Elections {
                         core.allowance_ms.store(allowance_ms, Ordering::Relaxed);
                         let group = core.id;
                         let is_led = core.leader_contact.is_within(self.overdue_after()) || core.leads();
-                        if !is_led && running.insert(group) {
+                        if !is_led && !core.log.watchdog().is_hung() && running.insert(group) {
                             timers.push(self.run_timer(core).map(move |_| group));
                         }
                     }
@@ -81,7 +81,9 @@ impl Elections {
 
     /// Whether the replica may become the leader.
     pub fn is_eligible(&self, core: &GroupCore) -> bool {
-        core.participation.campaigns() && !self.clock_is_far_off.load(Ordering::Relaxed)
+        core.participation.campaigns()
+            && !core.log.watchdog().is_hung()
+            && !self.clock_is_far_off.load(Ordering::Relaxed)
     }
 
     /// Requests pre-votes after each timeout, until the replica's vote or its contact with a leader changes.
@@ -90,7 +92,8 @@ impl Elections {
         let allowance = || {
             let is_unchanged = Arc::ptr_eq(&self.directory.group(core.id)?, &core)
                 && (vote_of(&core), core.leader_contact.last()) == (vote, contact)
-                && !core.leads();
+                && !core.leads()
+                && !core.log.watchdog().is_hung();
             is_unchanged.then(|| self.allowance())
         };
         let shortest = Duration::from_millis(self.settings.election_min_ms);

@@ -22,7 +22,7 @@ pub type Found = BTreeMap<BodyName, Bytes>;
 /// Fetches bodies from other nodes. Cheap to clone.
 #[derive(Clone)]
 pub struct BodyFetcher {
-    peers: Peers,
+    pub peers: Peers,
     pub work: Work,
     timeout: Duration,
 }

@@ -18,6 +18,7 @@ use openraft::async_runtime::WatchReceiver;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
+use crate::config::FLUSH_TIMEOUT;
 use crate::group::directory::Directory;
 use crate::tick::until_tick;
 use crate::transport::peers::Peers;
@@ -69,7 +70,9 @@ pub async fn run(
 
 fn beat(directory: &Directory) {
     for core in directory.all() {
-        if core.leads() && core.has_others() {
+        // A deposed leader's core waits for the flush of its vote, and heartbeats would pile up in its queue.
+        let is_stuck = core.log.watchdog().is_hung() && core.is_cut_off(FLUSH_TIMEOUT);
+        if core.leads() && core.has_others() && !is_stuck {
             // A core whose queue is full is skipped: it is busy, and the others must not wait for it.
             drop(core.raft().trigger().heartbeat().now_or_never());
         }
@@ -108,7 +111,7 @@ fn ask_for_leadership(directory: &Directory) {
         let state = raft.server_metrics().borrow_watched().state;
         // A candidate's election may have failed, and its timer starts no other.
         let may_lead = matches!(state, ServerState::Follower | ServerState::Candidate);
-        if may_lead && core.participation.campaigns() {
+        if may_lead && core.participation.campaigns() && !core.log.watchdog().is_hung() {
             let before_voting = true;
             drop(raft.trigger().elect(before_voting).now_or_never());
         }

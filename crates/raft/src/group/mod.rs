@@ -6,6 +6,7 @@ pub mod fast_failover;
 pub mod fetch;
 pub mod first_entry;
 pub mod heartbeats;
+pub mod hung_disk;
 pub mod leader_contact;
 pub mod maintenance;
 pub mod only_voter;
@@ -16,12 +17,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;
-use std::sync::atomic::AtomicU64;
+use std::sync::atomic::{AtomicBool, AtomicU64};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_storage::{BodyName, GroupLog, LogId, Operation, ReadError, Work};
+use hikyaku_storage::{BodyName, DiskWatchdog, GroupLog, LogId, Operation, ReadError, Work};
 use hikyaku_tasks::RwLock;
 use openraft::async_runtime::WatchReceiver;
 use openraft::errors::{
@@ -180,6 +181,10 @@ pub struct GroupCore {
     pub allowance_ms: AtomicU64,
     /// The last term in which this replica began to transfer its leadership.
     pub transfer_term: AtomicU64,
+    /// The last term in which it did so because its disk hung.
+    pub resigned_term: AtomicU64,
+    /// Whether too few other voters were reachable when the disk last hung.
+    pub is_needed_for_quorum: AtomicBool,
     pub clock: Arc<dyn GroupClock>,
     pub machine: Arc<dyn AnyMachine>,
     pub leadership: watch::Sender<Leadership>,
@@ -326,6 +331,11 @@ impl<M: Machine> Group<M> {
         *self.core.leadership.borrow()
     }
 
+    /// Tells whether this node's disk completes its calls.
+    pub fn disk(&self) -> &DiskWatchdog {
+        self.core.log.watchdog()
+    }
+
     /// Follows changes of the leader.
     pub fn watch_leadership(&self) -> watch::Receiver<Leadership> {
         self.core.leadership.subscribe()
@@ -441,7 +451,9 @@ impl<M: Machine> Group<M> {
         }
         log.simulate_hang(Operation::Read).await;
         let names = wanted.clone();
+        let reader = self.disk().admit_reader().await;
         let read = move || {
+            let _reader = reader;
             for name in names {
                 if !read.read(&log, name, &mut admit) {
                     break;

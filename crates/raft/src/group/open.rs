@@ -301,6 +301,8 @@ impl Opener {
             silence_max: self.settings.silence_max(),
             allowance_ms: 0.into(),
             transfer_term: 0.into(),
+            resigned_term: 0.into(),
+            is_needed_for_quorum: false.into(),
             clock: Arc::clone(&parts.spec.clock),
             machine: Arc::clone(&parts.machine),
             leadership: watch::Sender::default(),
@@ -474,7 +476,7 @@ async fn follow(core: &GroupCore) {
     let mut metrics = raft.server_metrics();
     let mut applied = core.machine.applied();
     loop {
-        let (now, leads) = {
+        let (mut now, leads) = {
             let seen = metrics.borrow_watched();
             let point = *applied.borrow_and_update();
             (
@@ -483,6 +485,10 @@ async fn follow(core: &GroupCore) {
             )
         };
         core.leadership.send_if_modified(|before| {
+            if leads && core.has_resigned(now.term) {
+                now.serving = false;
+                now.leader_node = None;
+            }
             let changed = *before != now;
             *before = now;
             changed

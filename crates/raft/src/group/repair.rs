@@ -35,7 +35,8 @@ pub async fn answer(
     request: wire::BodiesRequest,
     bytes_max: usize,
 ) -> wire::BodiesResponse {
-    let Some(core) = directory.group(request.group) else {
+    let core = directory.group(request.group);
+    let Some(core) = core.filter(|core| !core.log.watchdog().is_hung()) else {
         return wire::BodiesResponse::default();
     };
     let log = core.log.clone();

@@ -60,6 +60,11 @@ impl Confirmed {
         known.filter(|known| known.leader == *leader && last <= known.last)
     }
 
+    /// Whether a heartbeat that names `last` can be accepted without a flush. A new leader's first heartbeats name no entry.
+    pub fn is_durable(&self, log: &GroupLog, leader: Vote, last: Option<LogId>) -> bool {
+        (last.is_none() || self.covers(&leader, last).is_some()) && follows(&log.state(), leader)
+    }
+
     /// Whether the core would agree to a heartbeat and do nothing.
     fn is_known(&self, log: &GroupLog, heartbeat: &AppendEntriesRequest<TypeConfig>) -> bool {
         let known = self.covers(&heartbeat.vote, heartbeat.prev_log_id);
@@ -104,9 +109,8 @@ pub async fn append(
     let mut quick = None;
     if is_heartbeat {
         quick = tokio::time::timeout(SLOW_DISK, &mut answer).await.ok();
-        // A new leader's first heartbeats name no entry. The core is not asked, since it may be awaiting a flush.
-        let is_durable = last.is_none() || confirmed.covers(&leader, last).is_some();
-        if quick.is_none() && is_durable && follows(&log.state(), leader) {
+        // The core is not asked, since it may be awaiting a flush.
+        if quick.is_none() && confirmed.is_durable(log, leader, last) {
             return Ok(Ok(last));
         }
     }

@@ -81,6 +81,9 @@ impl Peer for PeerService {
         &self,
         request: Request<Streaming<wire::SnapshotChunk>>,
     ) -> Result<Response<Self::SnapshotStream>, Status> {
+        if self.server.log.watchdog().is_hung() {
+            return Err(Status::aborted("the disk hangs"));
+        }
         let directory = self.server.directory.clone();
         let progress = receive(directory, request.into_inner());
         Ok(self.until_stop(progress))

@@ -277,6 +277,8 @@ enum Refusal {
     NoSuchReplica(#[from] NoSuchReplica),
     #[error("the replica is not running: {0}")]
     Stopped(String),
+    #[error("the disk hangs")]
+    DiskHung,
     #[error("the replica only votes for a candidate with a more complete log")]
     TooShort,
     #[error(transparent)]
@@ -291,6 +293,7 @@ impl From<Refusal> for Answer {
     fn from(refusal: Refusal) -> Self {
         let reason = match &refusal {
             Refusal::NoSuchReplica(_) => Reason::NoSuchReplica,
+            Refusal::DiskHung => Reason::Slow,
             Refusal::Malformed(_) | Refusal::Inconsistent(_) => Reason::Malformed,
             Refusal::Stopped(_) | Refusal::TooShort | Refusal::Diverged(_) => Reason::Stopped,
         };
@@ -310,6 +313,8 @@ async fn put(directory: &Directory, request: wire::PeerRequest) -> Result<Answer
     let core = directory.get(request.group, request.target)?;
     match required(request.request, "a request's content")? {
         Content::Append(append) => Ok(Answer::Append(put_append(&core, append).await?)),
+        Content::Vote(_) if core.is_suspended_by_disk() => Err(Refusal::DiskHung),
+        Content::Transfer(_) if core.log.watchdog().is_hung() => Err(Refusal::DiskHung),
         Content::Vote(vote) => Ok(Answer::Vote(put_vote(&core, vote).await?)),
         Content::Transfer(transfer) => Ok(Answer::Transfer(put_transfer(&core, transfer).await?)),
         Content::Submit(_) | Content::Park(_) | Content::GivenUp(_) => {
@@ -340,7 +345,22 @@ async fn put_append(
     let term = append.vote.leader_id.term;
     let is_heartbeat = append.entries.is_empty();
     let commit = append.leader_commit.map(|id| id.index());
-    let answer = heartbeat_answers::append(&raft, &core.log, &core.confirmed, append).await;
+    let answer = if !core.is_suspended_by_disk() {
+        heartbeat_answers::append(&raft, &core.log, &core.confirmed, append).await
+    } else if !is_heartbeat {
+        // After an immediate rejection, the leader would keep reading and sending the entries.
+        drop(append);
+        core.wait_until_disk_is_usable().await;
+        return Err(Refusal::DiskHung);
+    } else if core
+        .confirmed
+        .is_durable(&core.log, append.vote, append.prev_log_id)
+    {
+        // The leader keeps its quorum, so a stall of all disks causes no election.
+        Ok(Ok(append.prev_log_id))
+    } else {
+        return Err(Refusal::DiskHung);
+    };
     use wire::append_response::Result as Verdict;
     let result = match answer.map_err(stopped)? {
         Ok(_) => {

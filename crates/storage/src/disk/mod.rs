@@ -16,6 +16,7 @@ pub(crate) mod real;
 pub(crate) mod sim;
 mod sim_state;
 pub(crate) mod space;
+pub(crate) mod watchdog;
 
 use std::hash::{BuildHasher, RandomState};
 use std::io::{self, IoSlice};

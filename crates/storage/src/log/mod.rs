@@ -16,6 +16,7 @@ use crate::checkpoint::pin::CheckpointPin;
 use crate::config::LogConfig;
 use crate::disk::Disk;
 use crate::disk::space::DiskSpace;
+use crate::disk::watchdog::DiskWatchdog;
 use crate::error::{CheckpointError, ClaimError, OpenError, ReadError};
 use crate::integrity::damage::{Damages, Grade, Place};
 use crate::integrity::quarantine::{acknowledge_loss, is_quarantined};
@@ -111,6 +112,16 @@ impl Log {
     /// Follows the space on the disk: notified when the level changes.
     pub fn watch_space(&self) -> watch::Receiver<DiskSpace> {
         self.engine.shared.space.subscribe()
+    }
+
+    /// Tells whether the disk completes its calls.
+    pub fn watchdog(&self) -> &DiskWatchdog {
+        &self.engine.shared.files.watchdog
+    }
+
+    /// Whether so many entries wait in memory for the disk that new bodies should wait.
+    pub fn is_backlogged(&self) -> bool {
+        self.engine.shared.is_backlogged.load(Ordering::Relaxed)
     }
 
     /// The numbers of this moment.
@@ -210,6 +221,11 @@ impl GroupLog {
     /// The group.
     pub fn id(&self) -> GroupId {
         self.id
+    }
+
+    /// See [`Log::watchdog`].
+    pub fn watchdog(&self) -> &DiskWatchdog {
+        self.log.watchdog()
     }
 
     fn engine(&self) -> &Engine {

@@ -21,6 +21,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard};
 use tokio::sync::watch;
 
+/// How far unwritten entries may exceed the cache, in bytes. A leader commits with its followers' disks, so nothing else
+/// makes it wait for its own.
+const BACKLOG_BYTES_MAX: usize = 64 << 20;
+
 /// What readers and workers share.
 pub(crate) struct Shared {
     pub(crate) files: Files,
@@ -41,6 +45,8 @@ pub(crate) struct Shared {
     pub(crate) unpurged_bytes: AtomicU64,
     /// Whether entries are kept for followers that were away.
     pub(crate) has_followers: AtomicBool,
+    /// Whether [`BACKLOG_BYTES_MAX`] is exceeded. Changed only under `state`.
+    pub(crate) is_backlogged: AtomicBool,
     pub(crate) stopping: AtomicBool,
     /// The active segment is to be sealed: something in it is damaged, and the next one restates what
     /// may be.
@@ -87,6 +93,7 @@ impl Shared {
             space: watch::Sender::default(),
             unpurged_bytes: AtomicU64::new(0),
             has_followers: AtomicBool::new(true),
+            is_backlogged: AtomicBool::new(false),
             stopping: AtomicBool::new(false),
             rotate: AtomicBool::new(false),
             dead: AtomicBool::new(false),
@@ -183,6 +190,7 @@ impl Shared {
             return;
         }
         state.submitted(group, &change);
+        self.note_backlog(&state);
         if matches!(change, Change::Forget) {
             queue.committed.remove(&group);
             self.damage.forget(group);
@@ -202,6 +210,13 @@ impl Shared {
         } else {
             self.writer_signal.raise();
         }
+    }
+
+    /// Updates `is_backlogged`. The cache exceeds its limit only with entries that are not written yet.
+    pub(crate) fn note_backlog(&self, state: &State) {
+        let excess = state.cache.bytes().saturating_sub(self.config.cache_bytes);
+        self.is_backlogged
+            .store(excess > BACKLOG_BYTES_MAX, Ordering::Relaxed);
     }
 
     /// Remembers the committed mark; the next batch writes it.

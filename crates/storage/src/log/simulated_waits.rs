@@ -25,7 +25,10 @@ impl GroupLog {
         }
         let log = self.clone();
         // A separate task, because a real call also continues after its caller has given up.
-        let call = tokio::spawn(async move { log.shared().wait_out_hang(operation).await });
+        let call = tokio::spawn(async move {
+            let _read = (operation == Operation::Read).then(|| log.watchdog().begin_read());
+            log.shared().wait_out_hang(operation).await;
+        });
         call.await.ok();
     }
 }

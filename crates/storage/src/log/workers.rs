@@ -132,7 +132,10 @@ fn write_step(engine: &Engine) -> Next {
     let shared = &engine.shared;
     let mut writer = lock(&engine.writer);
     let stopping = shared.stopping.load(Ordering::Acquire);
-    match writer.step(shared) {
+    shared.files.watchdog.begin_write();
+    let step = writer.step(shared);
+    shared.files.watchdog.end_write();
+    match step {
         Step::Wrote => Next::Again,
         Step::Dead => Next::End,
         Step::Full if stopping => {
@@ -175,6 +178,7 @@ fn write_loop(engine: &Engine) {
             Next::End => return,
             Next::Wait { limit, mark } => {
                 if !shared.writer_signal.wait_blocking(limit) && mark {
+                    shared.files.watchdog.begin_write();
                     lock(&engine.writer).mark(shared, false);
                 }
             }
@@ -188,6 +192,7 @@ async fn write_task(engine: &Engine) {
         let flush_time = shared.disk().simulated_flush_time();
         let is_slow = !flush_time.is_zero() || shared.disk().simulates_hang(Operation::Sync);
         if is_slow && lock(&engine.writer).take_pending(shared) {
+            shared.files.watchdog.begin_write();
             tokio::time::sleep(flush_time).await;
             shared.wait_out_hang(Operation::Sync).await;
         }

@@ -169,12 +169,15 @@ impl Writer {
             shared.counters.bytes_appended.add(batch.len());
         }
         shared.counters.operations.add(composed.operations);
+        let mut state = shared.state();
         publish(
-            &mut shared.state(),
+            &mut state,
             self.durable,
             composed.effects,
             composed.sequence,
         );
+        shared.note_backlog(&state);
+        drop(state);
         composed.done.into_iter().for_each(|done| done(Ok(())));
         Step::Wrote
     }
@@ -346,6 +349,8 @@ impl Writer {
             }
             self.durable = self.position;
             shared.counters.syncs.add(1);
+            // Creating a spare takes another flush, which is timed separately.
+            shared.files.watchdog.begin_write();
         }
         let previous = Some((self.tag.epoch, self.position));
         let next = self.carry.front();

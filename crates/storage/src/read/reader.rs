@@ -63,6 +63,7 @@ impl Shared {
             LogId { leader, index }
         };
         self.counters.cache_misses.add(1);
+        let _read = self.files.watchdog.begin_read();
         self.load_entry(group, id)
     }
 
@@ -178,6 +179,7 @@ impl Shared {
             state.ahead.miss(group, id.index)
         };
         self.counters.cache_misses.add(1);
+        let _read = self.files.watchdog.begin_read();
         let copies = self.copies(group, id)?;
         if in_order {
             for copy in copies.iter().filter(|copy| copy.at.body(ordinal).is_some()) {
@@ -199,6 +201,7 @@ impl Shared {
         if self.state().in_memory(group, id).is_some() {
             return None;
         }
+        let _read = self.files.watchdog.begin_read();
         let copies = self.copies(group, id).ok()?;
         let (_, line) = copies.iter().find_map(|copy| copy.at.body(ordinal))?;
         Some(line.length as usize)

@@ -8,6 +8,7 @@
 
 use crate::config::{FIRST_SEGMENT_MIN, LogConfig};
 use crate::disk::free_queue::{FreeQueue, STEP_BYTES};
+use crate::disk::watchdog::DiskWatchdog;
 use crate::disk::{Disk, DiskFile, is_full, write_at};
 use crate::segment::record::Tag;
 use crate::segment::write_batch::PAGE;
@@ -54,6 +55,7 @@ const SEGMENTS: u64 = 8;
 pub(crate) struct Files {
     pub(crate) disk: Arc<dyn Disk>,
     pub(crate) free_queue: FreeQueue,
+    pub(crate) watchdog: DiskWatchdog,
     /// The least and the most that a segment has as a rule.
     sizes: RangeInclusive<u64>,
     /// The size of new spares.
@@ -73,6 +75,7 @@ impl Files {
         Files {
             disk,
             free_queue: FreeQueue::default(),
+            watchdog: DiskWatchdog::new(),
             sizes: first..=largest,
             usual: AtomicU64::new(first),
             spares: Mutex::default(),
@@ -253,7 +256,15 @@ impl Files {
 
     /// Makes a written spare a segment: content first, then the name.
     pub(crate) fn commit(&self, spare: &Spare, tag: Tag, heat: Heat) -> io::Result<()> {
+        // Only the writer starts hot segments. Each of its flushes is timed separately.
+        let begin_flush = || {
+            if heat == Heat::Hot {
+                self.watchdog.begin_write();
+            }
+        };
+        begin_flush();
         spare.file.sync_data()?;
+        begin_flush();
         self.disk
             .rename(&spare_path(spare.number), &segment_path(tag.epoch, heat))?;
         if heat == Heat::Hot {

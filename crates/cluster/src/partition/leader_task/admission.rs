@@ -8,6 +8,7 @@ use hikyaku_queue::{
 use tokio::time::Instant;
 
 use super::LeaderTask;
+use super::slow_disk::DISK_BUSY;
 use crate::clock::TimeDoubt;
 use crate::limits::refusals::Shortage;
 use crate::partition::batch::long_delays;
@@ -59,6 +60,9 @@ impl LeaderTask {
             && !self.has_answer(&call)
         {
             return self.refuse_send(call, shortage);
+        }
+        if !call.bodies.is_empty() && self.raft.is_backlogged() {
+            return call.refuse(DISK_BUSY);
         }
         self.mark_short_receivers(&mut call.command.operation);
         match call.command.operation {
@@ -288,7 +292,7 @@ impl LeaderTask {
     }
 
     /// Whether the receive that is to be returned has been applied.
-    fn has_taken(&self, call: &Call) -> bool {
+    pub(super) fn has_taken(&self, call: &Call) -> bool {
         let Operation::ReturnUnread { receive, .. } = &call.command.operation else {
             return false;
         };

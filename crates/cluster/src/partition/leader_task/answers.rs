@@ -81,7 +81,9 @@ impl LeaderTask {
                     self.note_holder(consumer, &deliveries);
                 }
                 let return_path = Arc::clone(&self.return_path);
-                let guard = self.pending_deliveries.track(queue, receive);
+                let guard = self
+                    .pending_deliveries
+                    .track(queue, receive, deliveries[0].deadline);
                 let unconfirmed =
                     UnconfirmedDeliveries::new(receive, deliveries, return_path, guard);
                 // Deliveries that are dropped return to their queue.

@@ -4,12 +4,14 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_queue::{Operation, QueueKind};
+use hikyaku_raft::DiskState;
 use tokio::time::Instant;
 
 use super::{CALLS_AT_ONCE, LeaderTask};
 use crate::partition::batch::{BODY_BYTES_MAX, COMMANDS_MAX, next_batch};
 use crate::partition::call::Call;
 use crate::partition::pacing::Backlog;
+use crate::partition::proposal::Proposal;
 use crate::partition::waiting_calls::WaitingCalls;
 use crate::state_machines::PartitionMachine;
 
@@ -23,11 +25,13 @@ const DELETE_LINGER: Duration = Duration::from_millis(5);
 
 impl LeaderTask {
     pub(super) async fn propose(&mut self) {
-        if !self.is_due() {
-            return;
+        if self.is_due() {
+            self.admit_ready_calls().await;
         }
-        self.admit_ready_calls().await;
-        while self.is_due() {
+        let disk = self.group.disk().state();
+        self.screen_calls(disk);
+        // A return is valid only until the deadline of its receive, so it cannot wait for a hung disk.
+        while self.is_due() || (disk == DiskState::Hung && self.has_waiting_return()) {
             let time = self.entry_time();
             let batch_bytes = self.raft.peers().batch_bytes();
             let batch = match self.is_forced_next() {
@@ -42,8 +46,7 @@ impl LeaderTask {
             match self.group.submit(batch.head, batch.bodies).await {
                 Ok(submitted) => {
                     self.pacing.proposed(calls.len());
-                    self.proposals
-                        .push(Box::pin(async move { (submitted.await, calls) }));
+                    self.proposals.push(Proposal { submitted, calls });
                 }
                 Err(error) => self.failed(&error, calls),
             }

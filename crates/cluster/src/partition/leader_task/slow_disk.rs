@@ -1,0 +1,102 @@
+//! Keeps a slow or hung disk from turning messages that no consumer has seen into dead letters.
+//!
+//! A receive counts as soon as it is applied, before its bodies are read. If its visibility timeout ends during the read,
+//! the next receive counts again. So the receives of that queue wait for the read.
+//!
+//! Once the disk hangs, all unanswered receives are taken back, and no others are proposed. Sends and deletes continue
+//! if only reads hang.
+
+use hikyaku_queue::Operation;
+use hikyaku_raft::DiskState;
+
+use super::LeaderTask;
+use crate::partition::call::{Call, SubmitError, own_call};
+
+/// Makes the router retry, here or at the next leader, until its time is over.
+pub(super) const DISK_BUSY: SubmitError = SubmitError::NotLeader {
+    leader_node: None,
+    no_effect: true,
+};
+
+/// The same for a call that was already proposed.
+const RETRACTED: SubmitError = SubmitError::NotLeader {
+    leader_node: None,
+    no_effect: false,
+};
+
+/// Covers the time between the check of a receive and its entry, in ms.
+const OVERDUE_MARGIN_MS: u64 = 100;
+
+impl LeaderTask {
+    /// Rejects the waiting calls that must not be proposed while the disk is in this state.
+    pub(super) fn screen_calls(&mut self, disk: DiskState) {
+        match disk {
+            DiskState::Responsive => {}
+            DiskState::Slow | DiskState::Stalled => self.reject_receives_behind_reads(),
+            DiskState::Hung => {
+                let can_write = self.serving && !self.group.disk().writes_hang();
+                self.retain_waiting(|task, call| {
+                    !call.forced && ((can_write && !is_receive(call)) || task.has_taken(call))
+                });
+                self.retract_proposed_receives();
+            }
+        }
+    }
+
+    /// Whether the return of a receive waits to be proposed.
+    pub(super) fn has_waiting_return(&self) -> bool {
+        self.waiting
+            .iter()
+            .any(|call| matches!(call.command.operation, Operation::ReturnUnread { .. }))
+    }
+
+    fn reject_receives_behind_reads(&mut self) {
+        let at_ms = self.now_ms() + OVERDUE_MARGIN_MS;
+        let overdue = self.pending_deliveries.overdue_queues(at_ms);
+        let must_wait = |call: &Call| is_receive(call) && overdue.contains(&call.command.queue);
+        if !overdue.is_empty() && self.waiting.iter().any(must_wait) {
+            self.retain_waiting(|_, call| !must_wait(call));
+        }
+    }
+
+    fn retain_waiting(&mut self, keeps: impl Fn(&Self, &Call) -> bool) {
+        let calls: Vec<Call> = self.waiting.drain().collect();
+        for call in calls {
+            if keeps(self, &call) {
+                self.enqueue(call);
+                continue;
+            }
+            if call.granted {
+                self.long_polls.granted(call.command.queue, false);
+            }
+            call.refuse(DISK_BUSY);
+        }
+    }
+
+    /// Follows each receive that is not applied yet with its return. The disk may come back after the consumer has gone.
+    fn retract_proposed_receives(&mut self) {
+        let mut retracted = Vec::new();
+        let calls = self
+            .proposals
+            .iter_mut()
+            .flat_map(|proposal| &mut proposal.calls);
+        for call in calls.filter(|call| is_receive(call)) {
+            if let Some(answer) = call.answer.take() {
+                drop(answer.send(Err(RETRACTED)));
+                retracted.push((call.command.queue, call.command.request_id));
+            }
+        }
+        for (queue, receive) in retracted {
+            let deliveries = Vec::new();
+            let operation = Operation::ReturnUnread {
+                receive,
+                deliveries,
+            };
+            self.enqueue(own_call(self.own_command(queue, operation)));
+        }
+    }
+}
+
+fn is_receive(call: &Call) -> bool {
+    matches!(call.command.operation, Operation::Receive { .. })
+}
