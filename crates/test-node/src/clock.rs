@@ -15,6 +15,8 @@ thread_local! {
     static TEST_START: Instant = Instant::now();
     /// How far their wall clocks were set back.
     static SET_BACK: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+    /// How far their wall clocks were set ahead.
+    static SET_AHEAD: Cell<Duration> = const { Cell::new(Duration::ZERO) };
 }
 
 /// Follows the runtime's paused time, so that a test depends neither on the date nor on the machine's speed.
@@ -33,6 +35,11 @@ impl PausedClock {
     pub fn set_back(by: Duration) {
         SET_BACK.set(SET_BACK.get() + by);
     }
+
+    /// Sets the wall clocks of all nodes of this test ahead.
+    pub fn set_ahead(by: Duration) {
+        SET_AHEAD.set(SET_AHEAD.get() + by);
+    }
 }
 
 impl Clock for PausedClock {
@@ -41,7 +48,7 @@ impl Clock for PausedClock {
     }
 
     fn wall_ms(&self) -> u64 {
-        START_MS + TEST_START.with(Instant::elapsed).as_millis() as u64
+        START_MS + (TEST_START.with(Instant::elapsed) + SET_AHEAD.get()).as_millis() as u64
             - SET_BACK.get().as_millis() as u64
     }
 }

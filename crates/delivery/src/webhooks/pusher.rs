@@ -185,6 +185,27 @@ impl Pusher {
         None
     }
 
+    /// The wall clock may be wrong, so log time has to confirm that the buffer has a message of that age.
+    fn is_too_old(&self, message: &Received) -> bool {
+        let age_ms = self
+            .node
+            .clock()
+            .wall_ms()
+            .saturating_sub(message.sent_at_ms);
+        age_ms > AGE_MAX_MS && self.longest_wait_ms() > Some(AGE_MAX_MS)
+    }
+
+    /// The log time that the oldest message has spent in the buffer.
+    fn longest_wait_ms(&self) -> Option<u64> {
+        let buffer = self.buffer.descriptor.id;
+        self.node.partitions().iter().find_map(|partition| {
+            let (_, oldest_ms) = partition
+                .group()
+                .with_machine(|machine| machine.0.buffered(buffer))?;
+            partition.now_ms()?.checked_sub(oldest_ms)
+        })
+    }
+
     async fn post(
         &self,
         settings: &Settings,
@@ -196,13 +217,7 @@ impl Pusher {
             is_retryable: false,
             reason: reason.to_owned(),
         };
-        if self
-            .node
-            .clock()
-            .wall_ms()
-            .saturating_sub(message.sent_at_ms)
-            > AGE_MAX_MS
-        {
+        if self.is_too_old(message) {
             return Err(lasting("the message has waited for 23 days"));
         }
         let endpoint = Endpoint::parse(settings.subscription.endpoint.as_str());

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hikyaku_test_node::PausedClock;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -128,4 +129,17 @@ async fn a_raw_dead_letter_keeps_its_attributes_and_gets_an_envelope_if_it_needs
     fixture
         .described(&arn, json!({ "Failed": 3, "DeadLettered": 3 }))
         .await;
+}
+
+#[tokio::test(crate = "seeded")]
+async fn a_wall_clock_that_is_far_ahead_fails_no_message() {
+    let fixture = Fixture::start().await;
+    let attributes = json!({ "DeliveryPolicy": immediate_retries(1) });
+    let (mut receiver, _) = fixture.confirmed(attributes).await;
+    fixture.publish("recent").await;
+
+    let first = receiver.pending().await;
+    PausedClock::set_ahead(Duration::from_hours(30 * 24));
+    first.respond(503);
+    assert!(receiver.respond(200).await.body.contains("recent"));
 }
