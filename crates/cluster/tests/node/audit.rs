@@ -10,7 +10,7 @@ use hikyaku_records::{
     AUDIT_OK, AuditActor, AuditError, AuditQuery, AuditRecord, AuditRule, AuditTrail, Records,
 };
 use hikyaku_storage::{LogConfig, SimDisk};
-use hikyaku_test_node::{NodeBuilder, Wires};
+use hikyaku_test_node::{NodeBuilder, PausedClock, Wires};
 use tokio::time::Instant;
 
 use super::journals::finalized;
@@ -88,6 +88,29 @@ async fn a_flood_of_rejections_hides_no_change_and_no_other_tenant() {
     assert_eq!(listed.len() + dropped, 801);
     assert_eq!(listed.last().expect("not empty"), "change Ok");
     assert_eq!(list(&log, "b", 1_000).await, ["rejected OverLimit"]);
+    node.stop().await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_record_is_found_at_its_time_although_the_cluster_held_an_earlier_time() {
+    let node = start(&Arc::new(SimDisk::new(1))).await;
+    finalized(&node).await;
+    let log = records(&node);
+    run(&log, "a", "before", AUDIT_OK).await;
+    PausedClock::set_ahead(Duration::from_hours(9));
+    let query = AuditQuery {
+        range_ms: node.clock().wall_ms()..u64::MAX,
+        cursor: None,
+        limit: 10,
+    };
+    run(&log, "a", "during", AUDIT_OK).await;
+    let page = log.read_audit_log(&query, |_| true).await.expect("read");
+    let actions: Vec<String> = page
+        .records
+        .into_iter()
+        .map(|record| record.action)
+        .collect();
+    assert_eq!(actions, ["during"]);
     node.stop().await;
 }
 

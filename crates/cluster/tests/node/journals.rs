@@ -92,7 +92,7 @@ async fn a_seek_finds_the_first_entry_of_a_time_until_it_expires() {
     assert!(all.is_sorted_by_key(|it| it.at_ms));
     for at_ms in all.iter().flat_map(|it| [0, it.at_ms, it.at_ms + 1]) {
         let position = records(&node)
-            .journal_seek(JOURNAL, at_ms)
+            .journal_seek(JOURNAL, |entry| entry.at_ms < at_ms)
             .await
             .expect("found");
         let expected = all.iter().find(|it| it.at_ms >= at_ms);

@@ -18,7 +18,9 @@ use hikyaku_metadata::{Feature, TenantId};
 use super::record::{AuditRecord, decode_entry};
 use super::writer::JOURNAL;
 use crate::Records;
-use crate::journal::{InvalidJournalPosition, JournalError, JournalPosition, RestoredJournal};
+use crate::journal::{
+    InvalidJournalPosition, JournalEntry, JournalError, JournalPosition, RestoredJournal,
+};
 
 /// How far the time of an append may be from the start of its request before the record counts as late, in ms. It
 /// covers the default request budget and clock skew.
@@ -244,15 +246,16 @@ impl Records {
         is_wanted: impl Fn(&AuditRecord) -> bool,
     ) -> Result<AuditPage, AuditReadError> {
         let from_ms = query.range_ms.start.saturating_sub(WINDOW_MS);
+        let is_earlier = |entry: &JournalEntry| is_before(entry, from_ms);
         let mut cursor = match (query.cursor, restored) {
             (Some(cursor), _) => cursor,
             (None, Some(log)) => AuditCursor {
-                after: log.seek(from_ms).await?,
+                after: log.seek(is_earlier).await?,
                 skip: 0,
                 restored: Some((log.cluster(), query.range_ms.start)),
             },
             (None, None) => AuditCursor {
-                after: self.journal_seek(JOURNAL, from_ms).await?,
+                after: self.journal_seek(JOURNAL, is_earlier).await?,
                 ..AuditCursor::default()
             },
         };
@@ -282,6 +285,16 @@ impl Records {
         }
         Ok(scan.into_page())
     }
+}
+
+/// Whether an entry and its records are older than a time. While the cluster holds an outage, an entry's own time lacks
+/// that outage.
+fn is_before(entry: &JournalEntry, time_ms: u64) -> bool {
+    entry.at_ms < time_ms
+        && decode_entry(&entry.body)
+            .iter()
+            .flatten()
+            .all(|record| record.time_ms < time_ms)
 }
 
 impl fmt::Display for AuditCursor {

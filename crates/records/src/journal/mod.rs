@@ -133,19 +133,19 @@ impl Records {
         self.journal_entries(&queue, after, limit).await
     }
 
-    /// The position before the first entry that was appended at or after `at_ms`. If the cluster's wall clock was set
-    /// back across that time, it is one of the positions at which the entries reach it.
+    /// The position before the first entry that is not earlier than what is sought. If earlier entries follow later ones,
+    /// as after a wall clock was set back, it is one of the positions at which the entries stop being earlier.
     pub async fn journal_seek(
         &self,
         journal: JournalId,
-        at_ms: u64,
+        is_earlier: impl Fn(&JournalEntry) -> bool,
     ) -> Result<JournalPosition, JournalError> {
         let Some(queue) = self.find_journal(journal.name).await? else {
             return Ok(JournalPosition::default());
         };
         self.journal_barrier(&queue).await?;
         // An index has one time.
-        let index = self.journal_search(&queue, 0, |entry| entry.at_ms < at_ms);
+        let index = self.journal_search(&queue, 0, is_earlier);
         Ok(JournalPosition::end_of(index.await?))
     }
 

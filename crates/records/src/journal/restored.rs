@@ -79,11 +79,18 @@ impl RestoredJournal<'_> {
         Ok(entries)
     }
 
-    /// A stored position before the first entry that was appended at or after `at_ms`, by up to one batch of the restore.
-    pub(crate) async fn seek(&self, at_ms: u64) -> Result<JournalPosition, JournalError> {
+    /// A stored position before the first entry that is not earlier than what is sought, by up to one batch of the restore.
+    pub(crate) async fn seek(
+        &self,
+        is_earlier: impl Fn(&JournalEntry) -> bool,
+    ) -> Result<JournalPosition, JournalError> {
         self.records.journal_barrier(&self.queue).await?;
         let start = JournalPosition::default();
-        self.search(start, |entry| entry.at_ms < at_ms).await
+        let is_stored_earlier = |stored: &JournalEntry| {
+            origin::decode(&stored.body)
+                .is_some_and(|(_, body)| is_earlier(&JournalEntry { body, ..*stored }))
+        };
+        self.search(start, is_stored_earlier).await
     }
 
     /// Like [`Records::journal_read`] in the cluster that wrote it: by original positions.
