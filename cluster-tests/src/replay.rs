@@ -81,6 +81,7 @@ fn replay(partition: PartitionId, entries: &Entries) -> Result<Vec<Redone>, Stri
     // Only a machine can read the time of day from the heads.
     let mut machine = Partition::new(partition);
     let mut redone = Vec::with_capacity(entries.len());
+    let mut resumed_at_index = None;
     for (index, disclosed) in entries {
         let at = format!("entry {index} of partition {}", partition.0);
         let (now, commands) = decode_head(&disclosed.head)
@@ -91,6 +92,14 @@ fn replay(partition: PartitionId, entries: &Entries) -> Result<Vec<Redone>, Stri
         machine
             .apply_entry(*index, &disclosed.head)
             .map_err(|error| format!("{at} cannot be applied: {error}"))?;
+        if let Some(first_index) = resumed_at_index {
+            let change_ms = machine.day_offset_ms(u64::MAX) - model.day_offset_ms;
+            model.accepted_outage = Some((first_index, change_ms.max(0).unsigned_abs()));
+        }
+        resumed_at_index = machine
+            .held_time()
+            .has_outage
+            .then_some(resumed_at_index.unwrap_or(*index));
         model.day_offset_ms = machine.day_offset_ms(u64::MAX);
         model.level = machine.format_level();
         let mut expected = model.apply_entry(*index, now, &commands);

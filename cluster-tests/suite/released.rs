@@ -367,6 +367,7 @@ async fn a_cluster_of_format_level_19_opens_whole() -> anyhow::Result<()> {
 
 async fn check_cluster_of_level_17_or_later(level: u32) -> anyhow::Result<()> {
     let servers = check_cluster(&format!("level-{level}-cluster.tar.gz")).await?;
+    waiting::accept_outage(&servers[0]).await?;
     waiting::healthy_at(&servers[0], level).await?;
     check_features_up_to_level_13(&servers).await?;
     plans::check(&servers[0]).await?;

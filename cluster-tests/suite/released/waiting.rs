@@ -19,3 +19,15 @@ pub async fn healthy_at(server: &Server, level: u32) -> anyhow::Result<()> {
     })
     .await
 }
+
+/// Ends the hold of the time that has passed since a fixture was written. Only leaders accept it, so this repeats.
+pub async fn accept_outage(server: &Server) -> anyhow::Result<()> {
+    WAIT.poll(async || {
+        try_run(server, "cluster accept-time")
+            .await
+            .map_err(retry)?;
+        let status = try_run(server, "cluster status").await.map_err(retry)?;
+        retry_unless(status.code == 0, format!("{status:?}"))
+    })
+    .await
+}

@@ -146,6 +146,12 @@ const CASES: &[Case] = cases! {
         clocks::a_step_is_accepted_and_corrected;
     "long::scenario_a_clock_that_stood_still_during_an_outage_shortens_no_delay" =>
         clocks::a_clock_stood_still_during_an_outage;
+    "long::scenario_wrong_clocks_at_boot_delete_and_release_nothing" =>
+        scenarios::restart_clocks::wrong_at_boot;
+    "long::scenario_messages_sent_during_a_held_outage_do_not_age_by_it" =>
+        scenarios::restart_clocks::sends_during_the_hold;
+    "long::scenario_a_step_of_the_clocks_before_a_restart_is_no_outage" =>
+        scenarios::restart_clocks::a_step_before_a_restart;
     "long::scenario_a_cluster_that_is_to_encrypt_stores_no_plaintext" =>
         encryption::a_node_is_down_during_the_bootstrap;
     "long::scenario_a_log_that_is_corrupted_during_the_bootstrap_is_rebuilt" =>

@@ -165,7 +165,7 @@ const RUNBOOKS = [
     manual: "formats.md#time",
     steps: [
       "Compare the clocks of the nodes with a reliable one, and start any nodes that are down.",
-      "Correct wrong clocks before the cluster accepts them. If the jump was right, run `hikyaku cluster accept-time`.",
+      "Correct wrong clocks before the cluster accepts them. If the clocks are right, as after a long outage, run `hikyaku cluster accept-time`.",
     ],
   },
   {

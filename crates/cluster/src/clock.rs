@@ -8,10 +8,8 @@
 //! [`AGREED_US`], it takes the lower median, so that no single machine's clock moves log time.
 //!
 //! After a stop of the whole cluster no node has heard a log time. It then goes on from what the replicas
-//! noted in their volumes (see `node/log_time_notes.rs`), or from the last applied entry. The stop counts
-//! with the length that the median of the wall clocks gives, but at most [`STOP_MS_MAX`]: messages in flight
-//! return and the deduplication of yesterday's messages ends, while retention loses next to nothing, whatever
-//! the wall clocks show. Only the log time of a new group starts from the wall clocks.
+//! noted in their volumes (see `node/log_time_notes.rs`), or from the last applied entry. `outage` decides
+//! how much of the stop counts. Only the log time of a new group starts from the wall clocks.
 //!
 //! The time of day is log time plus an offset, which follows the median of the voters' wall clocks. Followers
 //! hear it from the leader. It is written into messages and dates for people to read. Only delays over 900 s,
@@ -19,20 +17,23 @@
 //! outage that is at least as long counts as its correction, so long delays may end that much later.
 
 mod day_offset;
+mod outage;
 
-pub use day_offset::{DAY_TOLERANCE_MS, TimeDoubt};
+pub use day_offset::{DAY_TOLERANCE_MS, DayReading, TimeDoubt};
+pub use outage::{LoggedTime, has_jumped};
 
 use std::cmp::min_by_key;
 use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
-use hikyaku_queue::LATEST_LOG_TIME;
+use hikyaku_queue::{Feature, LATEST_LOG_TIME};
 use hikyaku_raft::{DatedTime, FollowerClock, GroupClock};
 use hikyaku_tasks::Mutex;
 
 use crate::ports::Clock;
 use day_offset::{DayOffset, WallClocks};
+use outage::{Outage, SHORT_OUTAGE_MS_MAX};
 
 /// How far a replica's estimate may be ahead of a log time that it hears, since clocks run at different
 /// rates, in microseconds.
@@ -57,9 +58,6 @@ pub const HEAR_VOTERS_INTERVAL: Duration = Duration::from_millis(20);
 /// How long the clocks of a replica count after its last response. It may have left the group.
 const READING_LIFETIME: Duration = Duration::from_secs(600);
 
-/// The longest time that counts for a stop of the whole cluster, in milliseconds.
-const STOP_MS_MAX: u64 = 15 * 60 * 1_000;
-
 /// The log time and the time of day of one group. Shared by the leader's task, the router and the Raft
 /// transport.
 pub struct LogClock {
@@ -77,6 +75,8 @@ struct State {
     late: Option<(Duration, u64)>,
     /// What the volume had noted at the start. Counts only while no log time was heard.
     noted: DatedTime,
+    /// Whether an outage of any length is accepted at once.
+    accepts_outages: bool,
     leading: bool,
     /// The elapsed time when a leader was last heard, or this node last led.
     leader_at: Option<Duration>,
@@ -145,7 +145,12 @@ impl LogClock {
         }
     }
 
-    /// Takes a time from the volume: its note, or that of the last entry. The latest counts, until a log time is heard.
+    /// Accepts what the wall clocks show after an outage, without holding it.
+    pub fn accept_outages(&self) {
+        self.lock().accepts_outages = true;
+    }
+
+    /// Takes the volume's note. It counts until a log time is heard.
     pub fn remember(&self, noted: DatedTime) {
         let mut state = self.lock();
         if state.known.is_none() && noted.time_ms > state.noted.time_ms {
@@ -163,23 +168,43 @@ impl LogClock {
         let noted_days_ms = state.others.values().map(|other| other.noted.day_ms);
         let stopped_at_ms = noted_days_ms.fold(state.noted.day_ms, u64::max);
         let outage_ms = self.median_wall_ms(&state).saturating_sub(stopped_at_ms);
-        (stopped_at_ms > 0 && outage_ms > STOP_MS_MAX).then_some(Duration::from_millis(outage_ms))
+        (stopped_at_ms > 0 && outage_ms > SHORT_OUTAGE_MS_MAX)
+            .then_some(Duration::from_millis(outage_ms))
     }
 
-    /// Begins to lead. `applied_ms` is the log time of the last applied entry.
-    pub fn lead(&self, applied_ms: u64) {
+    /// Begins to lead.
+    pub fn lead(&self, logged: LoggedTime) {
         let now = self.clock.elapsed();
         let mut state = self.lock();
-        let applied_us = applied_ms.saturating_mul(1_000);
-        let time_us = state
-            .agreed(now)
-            .unwrap_or_else(|| {
-                let wall_ms = self.median_wall_ms(&state);
-                let time_ms = state.noted_until(wall_ms);
-                let new_group_ms = if applied_ms == 0 { wall_ms } else { 0 };
-                time_ms.unwrap_or(new_group_ms).saturating_mul(1_000)
-            })
-            .max(applied_us);
+        let applied = logged.applied;
+        // The volume's note may be missing or old.
+        if applied.day_ms > 0 && applied.time_ms >= state.noted.time_ms.max(1) {
+            state.noted = applied;
+        }
+        let outage = Outage {
+            logged,
+            wall_ms: self.median_wall_ms(&state),
+            is_held: logged.level.supports(Feature::HeldOutages) && !state.accepts_outages,
+        };
+        let agreed_us = state.agreed(now);
+        let notes = state
+            .others
+            .values()
+            .map(|other| other.noted)
+            .chain([state.noted]);
+        let resumed = match agreed_us {
+            Some(_) => None,
+            None => outage.resumed_time(notes),
+        };
+        let new_group_ms = if applied.time_ms == 0 {
+            outage.wall_ms
+        } else {
+            0
+        };
+        let resumed_ms = resumed.map_or(new_group_ms, |time| time.time_ms.min(LATEST_LOG_TIME));
+        let time_us = agreed_us
+            .unwrap_or(resumed_ms * 1_000)
+            .max(applied.time_ms.saturating_mul(1_000));
         state.known = Some(Point { time_us, at: now });
         state.leading = true;
         // A replica that was restarted during a held step must go on holding it.
@@ -187,6 +212,13 @@ impl LogClock {
             && let Some(offset_ms) = state.others.values().find_map(Other::confirmed_offset_ms)
         {
             state.day_offset.confirm(offset_ms);
+        }
+        // No replica has a confirmed offset until an outage is accepted, so each new leader holds the outage too.
+        if outage.is_held
+            && state.day_offset.confirmed_ms().is_none()
+            && let Some(offset_ms) = offset_of(resumed.unwrap_or(state.noted))
+        {
+            state.day_offset.hold_outage(offset_ms, logged.held.step_ms);
         }
     }
 
@@ -249,19 +281,13 @@ impl LogClock {
         }
     }
 
-    /// The offset, and how much later the time of day may be, in milliseconds. A deadline that is set this much later does
-    /// not come early.
-    pub fn day_offset_and_margin_ms(&self) -> (i64, u64) {
-        let led = self.with_day_offset(|offset, clocks, now| {
-            let offset_ms = offset.current_ms()?;
-            let latest_ms = match offset.doubt(clocks, now) {
-                Some(TimeDoubt::NoMajority { .. }) => clocks.latest_ms,
-                // If a step is accepted, deadlines move with it.
-                Some(TimeDoubt::HeldStep { .. }) | None => offset_ms,
-            };
-            Some((offset_ms, latest_ms.max(offset_ms).abs_diff(offset_ms)))
-        });
-        led.flatten().unwrap_or_else(|| (self.day_offset_ms(), 0))
+    /// The offset together with what is uncertain about it.
+    pub fn day_reading(&self) -> DayReading {
+        let led = self.with_day_offset(|offset, clocks, _| offset.reading(clocks));
+        led.flatten().unwrap_or_else(|| DayReading {
+            offset_ms: self.day_offset_ms(),
+            ..DayReading::default()
+        })
     }
 
     /// Whether this process has seen the time of day follow a step of the wall clocks. It cannot have seen an outage.
@@ -274,13 +300,9 @@ impl LogClock {
         self.with_day_offset(|offset, clocks, now| offset.doubt(clocks, now))?
     }
 
-    /// Ends the hold of a step, if this replica leads. Clocks without a majority cannot be accepted: some of them are wrong.
+    /// Ends the hold of a step or an outage, if this replica leads.
     pub fn accept_wall_clocks(&self) {
-        self.with_day_offset(|offset, clocks, now| {
-            if let Some(TimeDoubt::HeldStep { .. }) = offset.doubt(clocks, now) {
-                offset.confirm(clocks.median_ms);
-            }
-        });
+        self.with_day_offset(|offset, clocks, _| offset.accept(clocks));
     }
 
     /// Updates a leader's offset, and passes it on with the wall clocks and the elapsed time.
@@ -364,6 +386,17 @@ impl LogClock {
         DatedTime { time_ms, day_ms }
     }
 
+    /// What the volume should note. A follower without a confirmed time of day keeps its last note.
+    pub fn time_to_note(&self) -> DatedTime {
+        if self.leading_for().is_some() {
+            return self.dated_time();
+        }
+        let state = self.lock();
+        state
+            .confirmed_time(self.clock.elapsed())
+            .unwrap_or(state.noted)
+    }
+
     fn hear(&self, state: &mut State, term: u64, time_ms: u64) {
         let now = self.clock.elapsed();
         let heard_us = time_ms.saturating_mul(1_000);
@@ -424,24 +457,11 @@ impl State {
         times.into_iter().filter(|time| *time <= latest).max()
     }
 
-    /// The log time after a stop of the whole cluster, in milliseconds, if the wall clocks show `wall_ms`
-    /// now: the median of what the replicas had noted, plus the time since. `None` without notes.
-    fn noted_until(&self, wall_ms: u64) -> Option<u64> {
-        let notes = self
-            .others
-            .values()
-            .map(|other| other.noted)
-            .chain([self.noted])
-            .filter(|it| it.time_ms > 0);
-        let until_now = notes.map(|noted| {
-            let stopped_ms = wall_ms.saturating_sub(noted.day_ms).min(STOP_MS_MAX);
-            noted
-                .time_ms
-                .saturating_add(stopped_ms)
-                .min(LATEST_LOG_TIME)
-        });
-        let mut times: Vec<u64> = until_now.collect();
-        (!times.is_empty()).then(|| lower_median(&mut times))
+    /// `None` without a log time or a confirmed offset.
+    fn confirmed_time(&self, now: Duration) -> Option<DatedTime> {
+        let time_ms = self.known?.extended_to(now) / 1_000;
+        let day_ms = time_ms.saturating_add_signed(self.day_offset.confirmed_ms()?);
+        Some(DatedTime { time_ms, day_ms })
     }
 }
 
@@ -470,12 +490,11 @@ impl GroupClock for LogClock {
         if !self.lock().leading {
             return DatedTime::default();
         }
-        let mut time = self.dated_time();
-        if self.lock().day_offset.confirmed_ms().is_none() {
-            // Followers take what they hear as confirmed.
-            time.day_ms = 0;
-        }
-        time
+        let time_ms = self.dated_time().time_ms;
+        // Followers take what they hear as confirmed.
+        let offset_ms = self.lock().day_offset.confirmed_ms();
+        let day_ms = offset_ms.map_or(0, |offset_ms| time_ms.saturating_add_signed(offset_ms));
+        DatedTime { time_ms, day_ms }
     }
 
     fn heard_leader(&self, term: u64, time: DatedTime) {
@@ -496,12 +515,13 @@ impl GroupClock for LogClock {
 
     fn noted_time(&self) -> DatedTime {
         let state = self.lock();
-        let Some((known, offset_ms)) = state.known.zip(state.day_offset.confirmed_ms()) else {
+        if state.known.is_none() {
             return state.noted;
-        };
-        let time_ms = known.extended_to(self.clock.elapsed()) / 1_000;
-        let day_ms = time_ms.saturating_add_signed(offset_ms);
-        DatedTime { time_ms, day_ms }
+        }
+        // A leader would take a note that is close to the estimate as confirmed.
+        state
+            .confirmed_time(self.clock.elapsed())
+            .unwrap_or_default()
     }
 
     fn heard_follower(&self, node: u64, clock: FollowerClock) {

@@ -9,6 +9,7 @@ use crate::coded::{Coded, fields, variants};
 use crate::descriptor::Descriptor;
 use crate::format::{Feature, FormatLevel};
 use crate::handle::ReceiptHandle;
+use crate::held_time::HeldTime;
 use crate::ids::{MoveTaskId, Name, ORDINAL_LIMIT, QueueId, RequestId, SubscriptionId};
 use crate::outbox::commands::{Deliver, Destination, Publish, Redirect, Report};
 use crate::outbox::emit::{Emission, Emit};
@@ -29,6 +30,9 @@ const LEVEL_HEAD_VERSION: u8 = 3;
 
 /// Has the same fields, and says that the time of day changes because the wall clocks stepped.
 const STEP_HEAD_VERSION: u8 = 4;
+
+/// Adds two fields after the commands: whether the wall clocks stepped, and the held time.
+const HOLD_HEAD_VERSION: u8 = 5;
 
 /// The latest log time an entry may carry, in the 25th century: a message's stamp has 44 bits.
 pub const LATEST_LOG_TIME: u64 = (1 << 44) - (1 << 40);
@@ -362,7 +366,7 @@ fields! { VisibilityChange { handle, timeout_ms } }
 /// If the log time is beyond [`LATEST_LOG_TIME`] or there are more messages than an entry can name.
 /// Such a head in the log would be refused by every replica for ever.
 pub fn encode_head(now: u64, commands: &[Command]) -> Vec<u8> {
-    write_head(HEAD_VERSION, now, None, None, commands)
+    write_head(HEAD_VERSION, now, None, None, commands).finish()
 }
 
 /// Like [`encode_head`], and says how far the time of day is ahead of the log time from this entry
@@ -371,7 +375,7 @@ pub fn encode_head(now: u64, commands: &[Command]) -> Vec<u8> {
 /// # Panics
 /// As [`encode_head`].
 pub fn encode_dated_head(now: u64, day_offset_ms: i64, commands: &[Command]) -> Vec<u8> {
-    write_head(DATED_HEAD_VERSION, now, Some(day_offset_ms), None, commands)
+    write_head(DATED_HEAD_VERSION, now, Some(day_offset_ms), None, commands).finish()
 }
 
 /// Like [`encode_dated_head`], and raises the partition's format level, starting with these commands.
@@ -395,6 +399,7 @@ pub fn encode_head_with_level(
         Some(level),
         commands,
     )
+    .finish()
 }
 
 /// Like [`encode_head_with_level`], when the time of day changes by a step of the wall clocks, in which no time has passed.
@@ -418,6 +423,43 @@ pub fn encode_step_head(
         Some(level),
         commands,
     )
+    .finish()
+}
+
+/// The times of an entry that changes the held time.
+#[derive(Debug, Clone, Copy)]
+pub struct HoldHead {
+    /// Log time, in ms.
+    pub now: u64,
+    /// The time of day minus log time, in ms.
+    pub day_offset_ms: i64,
+    /// Whether that difference changes because the wall clocks stepped.
+    pub is_step: bool,
+    /// The partition's format level from this entry on.
+    pub level: FormatLevel,
+    /// What is held from this entry on.
+    pub held: HeldTime,
+}
+
+/// Like [`encode_head_with_level`], and replaces the held time.
+///
+/// # Panics
+/// As [`encode_head`], and if the level lacks [`Feature::HeldOutages`].
+pub fn encode_hold_head(head: HoldHead, commands: &[Command]) -> Vec<u8> {
+    assert!(
+        head.level.supports(Feature::HeldOutages) && head.level <= FormatLevel::LATEST,
+        "every replica can read the head"
+    );
+    let mut writer = write_head(
+        HOLD_HEAD_VERSION,
+        head.now,
+        Some(head.day_offset_ms),
+        Some(head.level),
+        commands,
+    );
+    writer.flag(head.is_step);
+    head.held.write(&mut writer);
+    writer.finish()
 }
 
 fn write_head(
@@ -426,7 +468,7 @@ fn write_head(
     day_offset_ms: Option<i64>,
     level: Option<FormatLevel>,
     commands: &[Command],
-) -> Vec<u8> {
+) -> Writer {
     assert!(
         now <= LATEST_LOG_TIME,
         "the partition's clock stays below the latest log time"
@@ -447,7 +489,7 @@ fn write_head(
     commands
         .iter()
         .for_each(|command| command.write(&mut writer));
-    writer.finish()
+    writer
 }
 
 /// The head of an entry.
@@ -458,6 +500,8 @@ pub(crate) struct Head {
     pub day_offset_ms: Option<i64>,
     /// Whether it changes because the wall clocks stepped, and not because the partition was stopped.
     pub is_step: bool,
+    /// The held time, when it changes with this entry.
+    pub held: Option<HeldTime>,
     /// The format level, when it rises with this entry.
     pub level: Option<FormatLevel>,
     pub commands: Vec<Command>,
@@ -476,7 +520,7 @@ pub fn is_dated_head(head: &[u8]) -> bool {
 
 pub(crate) fn read_head(head: &[u8]) -> Result<Head, DecodeError> {
     let version = head.first().copied().unwrap_or(HEAD_VERSION);
-    let known = version.clamp(HEAD_VERSION, STEP_HEAD_VERSION);
+    let known = version.clamp(HEAD_VERSION, HOLD_HEAD_VERSION);
     let mut reader = Reader::versioned(head, known)?;
     let now = reader.number("log time")?;
     if now > LATEST_LOG_TIME {
@@ -491,6 +535,15 @@ pub(crate) fn read_head(head: &[u8]) -> Result<Head, DecodeError> {
         _ => None,
     };
     let commands = Vec::read(&mut reader, "command")?;
+    let mut is_step = known == STEP_HEAD_VERSION;
+    let mut held = None;
+    if known == HOLD_HEAD_VERSION {
+        if level < Some(Feature::HeldOutages.level()) {
+            return Err(DecodeError::Impossible("held time"));
+        }
+        is_step = reader.flag("clock step")?;
+        held = Some(HeldTime::read(&mut reader, "held time")?);
+    }
     reader.finish()?;
     if message_count(&commands) > ORDINAL_LIMIT as usize {
         return Err(DecodeError::Impossible("messages in one entry"));
@@ -498,7 +551,8 @@ pub(crate) fn read_head(head: &[u8]) -> Result<Head, DecodeError> {
     Ok(Head {
         now,
         day_offset_ms,
-        is_step: known == STEP_HEAD_VERSION,
+        is_step,
+        held,
         level,
         commands,
     })

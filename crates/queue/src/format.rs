@@ -107,6 +107,7 @@ features! {
     20 UnknownTags: "A restore can mark the value of a tag as unknown, so that no policy gives access by that tag.",
     20 BlankNamesakes: "The metadata also records by name a deleted queue that has only tags, or that lacks the policy or tags of an earlier namesake.",
     20 RepeatedSubscribes: "The metadata records when `Subscribe` was last repeated for a subscription.",
+    20 HeldOutages: "A partition records a jump of the wall clocks while it is held, and a long outage is held like a jump.",
 }
 
 impl FormatLevel {

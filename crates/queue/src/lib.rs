@@ -22,6 +22,7 @@ mod exact_limits;
 mod extensions;
 mod format;
 mod handle;
+mod held_time;
 mod holds;
 mod ids;
 mod limits;
@@ -44,8 +45,9 @@ pub use backup::{ExportedMessage, MessageState, Restore, RestoredAs, RestoredMes
 pub use batch::{BATCH_SIZE_MAX, RECEIVE_BYTES, SQS_BATCH_SIZE, batch_weight};
 pub use codec::DecodeError;
 pub use command::{
-    ChosenMessage, Command, LATEST_LOG_TIME, Operation, VisibilityChange, decode_head,
-    encode_dated_head, encode_head, encode_head_with_level, encode_step_head, is_dated_head,
+    ChosenMessage, Command, HoldHead, LATEST_LOG_TIME, Operation, VisibilityChange, decode_head,
+    encode_dated_head, encode_head, encode_head_with_level, encode_hold_head, encode_step_head,
+    is_dated_head,
 };
 pub use descriptor::{
     DeduplicationScope, Descriptor, MoveOrder, Paused, QueueKind, QueueState, Redrive,
@@ -53,6 +55,7 @@ pub use descriptor::{
 pub use extensions::{ExtensionTag, Extensions};
 pub use format::{Feature, FormatLevel};
 pub use handle::{HandleKey, HandleSealer, InvalidHandle, ReceiptHandle};
+pub use held_time::{HeldTime, shortest_outage_ms};
 pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, SubscriptionId};
 pub use limits::{DeliveryLimits, LIMITED_GROUPS_MAX, Limit, Rate};
 pub use messages::live_run::LiveRun;

@@ -76,6 +76,7 @@ struct Prepared {
     net: Arc<dyn Net>,
     clock: Arc<dyn Clock>,
     wrapping: WrappingKeys,
+    is_development: bool,
 }
 
 async fn open_ports_and_run(
@@ -106,7 +107,8 @@ async fn open_ports_and_run(
         clock: Arc::clone(&clock),
     };
     let (open_gate, is_open) = watch::channel(false);
-    let gate = hook.is_some().then(|| StartupGate::new(is_open));
+    let is_development = hook.is_some();
+    let gate = is_development.then(|| StartupGate::new(is_open));
     let clients = ClientListener::open(
         &*platform,
         access,
@@ -151,6 +153,7 @@ async fn open_ports_and_run(
         net: peer_network.net(),
         clock,
         wrapping,
+        is_development,
     };
     let ended = Box::pin(run_node(prepared, &mut operators, Box::pin(stop_signal))).await;
     drop(reloader);
@@ -173,6 +176,7 @@ async fn run_node(
         net,
         clock,
         wrapping,
+        is_development,
     } = prepared;
     let opening = config.roles.storage.then(|| {
         warn_without_zone(&config);
@@ -230,7 +234,12 @@ async fn run_node(
         wrapping,
         observer: platform.observer(),
     };
-    let node = start_node(node_settings(&config, id, found.cluster), parts, storage).await?;
+    let node = start_node(
+        node_settings(&config, id, found.cluster, is_development),
+        parts,
+        storage,
+    )
+    .await?;
     let (records, log) = (
         Records::start(Arc::clone(&node)),
         storage.map(|storage| storage.log.clone()),
@@ -380,7 +389,12 @@ fn warn_without_zone(config: &Config) {
     }
 }
 
-fn node_settings(config: &Config, node: u64, cluster: Founded) -> NodeSettings {
+fn node_settings(
+    config: &Config,
+    node: u64,
+    cluster: Founded,
+    is_development: bool,
+) -> NodeSettings {
     let contacts = config.cluster.peers.iter();
     let contacts = contacts.map(|peer| peer.0.clone());
     NodeSettings {
@@ -409,6 +423,7 @@ fn node_settings(config: &Config, node: u64, cluster: Founded) -> NodeSettings {
         election_timeout: config.raft.election_timeout(),
         grow_spreads: config.cluster.grow_queues,
         auto_finalize: config.cluster.auto_finalize,
+        accepts_outages: is_development,
         cooldown_ms: config.cluster.cooldown_ms,
     }
 }

@@ -81,6 +81,8 @@ impl NodeBuilder {
                 election_timeout: RaftConfig::default().election_timeout(),
                 grow_spreads: true,
                 auto_finalize: false,
+                // Without time notes, idle time before a restart looks like an outage.
+                accepts_outages: true,
                 cooldown_ms: None,
             },
             raft: RaftConfig::default(),

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use hikyaku_cluster::ConditionKind;
 
-use super::driver::Driver;
+use super::driver::{Driver, EVENTUALLY};
 use super::histories::Histories;
 use super::outage::{AFTER_DUE, BEFORE_DUE, TOLERANCE, expect};
 use crate::events::outage::PendingTicks;
@@ -116,18 +116,42 @@ pub fn a_clock_stood_still_during_an_outage(seed: u64) -> Outcome {
     cluster.start(others[1]);
     delayed.watch(&mut cluster);
     cluster.jump_clock(stopped, HOUR.as_millis() as i64);
+    accept_time(&mut cluster);
     delayed.expect_when_due(&mut cluster);
     cluster.finish()
 }
 
+/// Accepts the wall clocks as an operator does. Only leaders can accept them, so this repeats until no node has a doubt.
+pub(super) fn accept_time(cluster: &mut Driver) {
+    const ATTEMPTS_MAX: usize = 10;
+    cluster.expect_progress(&[cluster.router()], EVENTUALLY);
+    for _ in 0..ATTEMPTS_MAX {
+        cluster.call(cluster.router(), async |node, _| {
+            Some(node.accept_time().await)
+        });
+        // Conditions are updated every second.
+        cluster.run_for(Duration::from_secs(2));
+        let doubt = |number| {
+            cluster
+                .node(number)
+                .conditions()
+                .detail(ConditionKind::TimeUncertain)
+        };
+        if cluster.running().into_iter().find_map(doubt).is_none() {
+            return;
+        }
+    }
+    panic!("the time stays uncertain");
+}
+
 /// A message with a long delay. The ledger of its queue rejects an early delivery.
-struct Delayed {
+pub(super) struct Delayed {
     queue: TimedQueue,
     due: Duration,
 }
 
 impl Delayed {
-    fn send(cluster: &mut Driver) -> Self {
+    pub fn send(cluster: &mut Driver) -> Self {
         cluster.through_router(async move |mut client| {
             let queue = TimedQueue::create(&mut client, "timed.fifo", true, TOLERANCE).await;
             let message = Message {
@@ -143,7 +167,7 @@ impl Delayed {
         })
     }
 
-    fn watch(&self, cluster: &mut Driver) {
+    pub fn watch(&self, cluster: &mut Driver) {
         let queue = self.queue.clone();
         cluster.through_router(async move |mut client| {
             for _ in 0..WATCHED_SECONDS {
@@ -153,7 +177,7 @@ impl Delayed {
         });
     }
 
-    fn expect_when_due(self, cluster: &mut Driver) {
+    pub fn expect_when_due(self, cluster: &mut Driver) {
         cluster.through_router(async move |client| {
             client.sleep_machines_until(self.due - BEFORE_DUE);
             expect(client, self.queue, "delayed", self.due + AFTER_DUE).await;

@@ -22,5 +22,6 @@ pub mod outage;
 pub mod power;
 pub mod recovery;
 pub mod relay;
+pub mod restart_clocks;
 pub mod slowness;
 pub mod web_identity;

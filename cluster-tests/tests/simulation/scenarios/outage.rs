@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 
+use super::clocks::accept_time;
 use super::driver::Driver;
 use crate::events::outage::PendingTicks;
 use crate::options::client::{Client, Message};
@@ -21,8 +22,8 @@ const LONG_DELAY: Duration = Duration::from_hours(5 * 24);
 /// The accuracy of long delays when all clocks agree.
 pub(super) const TOLERANCE: Duration = Duration::from_millis(250);
 
-/// From the restart to the delivery of what is overdue: enough for the elections.
-const AFTER_RESTART: Duration = Duration::from_secs(6);
+/// From the acceptance of the outage to the delivery of what is overdue.
+const AFTER_ACCEPTANCE: Duration = Duration::from_secs(6);
 
 /// From a message's due time to its delivery, which includes the tolerance and the consumer's pause.
 pub(super) const AFTER_DUE: Duration = Duration::from_secs(1);
@@ -30,7 +31,7 @@ pub(super) const AFTER_DUE: Duration = Duration::from_secs(1);
 /// How long before a message's due time the consumers return.
 pub(super) const BEFORE_DUE: Duration = Duration::from_secs(2);
 
-/// All nodes are down for three days. That shifts no due time, and extends no time to live.
+/// All nodes are down for three days. Once it is accepted, that shifts no due time, and extends no time to live.
 pub fn three_days(seed: u64) -> Outcome {
     let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
     // Simulated clocks start at zero, and no real log time is shorter than the outage.
@@ -63,11 +64,18 @@ pub fn three_days(seed: u64) -> Outcome {
     machines.iter().for_each(|it| cluster.kill(*it));
     cluster.sleep(OUTAGE);
     machines.iter().for_each(|it| cluster.start(*it));
+    accept_time(&mut cluster);
 
     cluster.through_router(async move |client| {
-        let restart = client.now();
-        let overdue =
-            |(queue, _)| expect(client.clone(), queue, "overdue", restart + AFTER_RESTART);
+        let accepted = client.now();
+        let overdue = |(queue, _)| {
+            expect(
+                client.clone(),
+                queue,
+                "overdue",
+                accepted + AFTER_ACCEPTANCE,
+            )
+        };
         join_all(queues.iter().cloned().map(overdue)).await;
         ticks.expect_due(&client).await;
 

@@ -1,4 +1,6 @@
-use hikyaku_queue::STEP_MS_MAX;
+mod outages;
+
+use hikyaku_queue::{FormatLevel, HeldTime, STEP_MS_MAX};
 
 use super::day_offset::STEP_HOLD;
 use super::*;
@@ -63,13 +65,22 @@ fn undated(time_ms: u64) -> DatedTime {
     DatedTime { time_ms, day_ms: 0 }
 }
 
+/// A log whose last entry has this log time, and no time of day.
+fn applied(time_ms: u64) -> LoggedTime {
+    LoggedTime {
+        applied: undated(time_ms),
+        held: HeldTime::default(),
+        level: FormatLevel::LATEST,
+    }
+}
+
 #[test]
 fn a_new_group_starts_from_the_wall_clocks() {
     let (hands, clock) = clock_at(50_000);
     assert_eq!(clock.now_ms(), None);
     clock.heard_follower(2, follower(51_000, 0));
     clock.heard_follower(3, follower(90_000, 0));
-    clock.lead(0);
+    clock.lead(applied(0));
     assert_eq!(clock.now_ms(), Some(51_000));
     hands.pass(10);
     assert_eq!(clock.now_ms(), Some(51_010));
@@ -81,7 +92,7 @@ fn a_new_leader_continues_from_what_was_heard() {
     clock.heard_leader(1, undated(20_000));
     hands.pass(500);
     clock.heard_follower(2, follower(900_500, 20_700));
-    clock.lead(19_000);
+    clock.lead(applied(19_000));
     assert_eq!(clock.now_ms(), Some(20_700));
 }
 
@@ -90,7 +101,7 @@ fn a_follower_whose_clock_ran_away_does_not_move_the_time() {
     let (_, clock) = clock_at(900_000);
     clock.heard_leader(1, undated(20_000));
     clock.heard_follower(2, follower(900_000, 20_000 + HOUR_MS));
-    clock.lead(19_000);
+    clock.lead(applied(19_000));
     assert_eq!(clock.now_ms(), Some(20_000));
 }
 
@@ -101,7 +112,7 @@ fn a_leader_whose_clock_ran_away_takes_its_followers_word() {
     hands.pass(HOUR_MS);
     clock.heard_follower(2, follower(900_000, 20_300));
     clock.heard_follower(3, follower(900_000, 20_400));
-    clock.lead(19_000);
+    clock.lead(applied(19_000));
     assert_eq!(clock.now_ms(), Some(20_400));
 }
 
@@ -109,14 +120,14 @@ fn a_leader_whose_clock_ran_away_takes_its_followers_word() {
 fn never_starts_below_what_is_applied() {
     let (_, clock) = clock_at(1_000);
     clock.heard_leader(1, undated(3_000));
-    clock.lead(5_000);
+    clock.lead(applied(5_000));
     assert_eq!(clock.now_ms(), Some(5_000));
 }
 
 #[test]
 fn a_jump_of_the_wall_clock_moves_the_time_of_day_alone() {
     let (hands, clock) = clock_at(YEAR_MS);
-    clock.lead(0);
+    clock.lead(applied(0));
     assert_eq!(clock.time_of_day_ms(YEAR_MS), YEAR_MS);
     hands.set_ahead(STEP_MS_MAX);
     hands.pass(1_000);
@@ -132,7 +143,7 @@ fn a_large_step_is_held_until_it_has_lasted_or_is_accepted() {
     for step_ms in [HOUR_MS.cast_signed(), -HOUR_MS.cast_signed()] {
         for is_accepted in [false, true] {
             let (hands, clock) = clock_at(YEAR_MS);
-            clock.lead(0);
+            clock.lead(applied(0));
             assert_eq!((clock.day_offset_ms(), clock.doubt()), (0, None));
             // A step that was undone does not shorten the hold of the next.
             for by_ms in [step_ms, -step_ms, step_ms] {
@@ -178,13 +189,13 @@ fn a_restarted_leader_holds_the_step_that_its_followers_hold() {
             ..follower(YEAR_MS + HOUR_MS, other.believed_time_ms())
         };
         clock.heard_follower(2, response);
-        clock.lead(19_000);
+        clock.lead(applied(19_000));
         assert_eq!(clock.dated_time().day_ms, day_ms);
     }
 }
 
 #[test]
-fn after_a_full_stop_the_time_has_a_margin_until_a_majority_of_clocks_agrees() {
+fn without_a_hold_after_a_full_stop_the_time_has_a_margin_until_a_majority_of_clocks_agrees() {
     let now_ms = YEAR_MS + HOUR_MS;
     for (voters, stopped_clocks) in [(3, 1), (5, 1), (5, 2)] {
         let (_, clock) = clock_at(now_ms);
@@ -202,9 +213,10 @@ fn after_a_full_stop_the_time_has_a_margin_until_a_majority_of_clocks_agrees() {
         });
         (1..=voters / 2).for_each(hear);
         assert!(!clock.is_ready_to_lead(voters as usize - 1));
-        clock.lead(60_000);
+        clock.accept_outages();
+        clock.lead(applied(60_000));
         assert_eq!(
-            clock.dated_time().day_ms + clock.day_offset_and_margin_ms().1,
+            clock.dated_time().day_ms + clock.day_reading().margin_ms,
             now_ms
         );
         assert_eq!(
@@ -215,17 +227,14 @@ fn after_a_full_stop_the_time_has_a_margin_until_a_majority_of_clocks_agrees() {
         assert_eq!(clock.leader_time().day_ms, 0);
         (1..voters).for_each(hear);
         assert_eq!(clock.leader_time().day_ms, now_ms);
-        assert_eq!(
-            (clock.day_offset_and_margin_ms().1, clock.doubt()),
-            (0, None)
-        );
+        assert_eq!((clock.day_reading().margin_ms, clock.doubt()), (0, None));
     }
 }
 
 #[test]
 fn a_small_difference_leaves_the_time_of_day_steady() {
     let (hands, clock) = clock_at(YEAR_MS);
-    clock.lead(0);
+    clock.lead(applied(0));
     let offset = clock.day_offset_ms();
     hands.set_ahead(DAY_TOLERANCE_MS);
     assert_eq!(clock.day_offset_ms(), offset);
@@ -238,7 +247,7 @@ fn one_wall_clock_of_three_does_not_set_the_time_of_day() {
     let (hands, clock) = clock_at(50_000);
     clock.heard_follower(2, follower(50_000, 0));
     clock.heard_follower(3, follower(50_100, 0));
-    clock.lead(0);
+    clock.lead(applied(0));
     hands.set_ahead(YEAR_MS);
     assert_eq!(clock.now_ms(), Some(50_000));
     assert_eq!(clock.time_of_day_ms(50_000), 50_100, "two of three say so");
@@ -253,25 +262,26 @@ fn after_a_full_stop_the_time_goes_on_from_the_notes() {
     });
     clock.heard_follower(2, restarted(YEAR_MS, 71_000, YEAR_MS - 39_500));
     clock.heard_follower(3, restarted(YEAR_MS, 70_000 + HOUR_MS, YEAR_MS));
-    clock.lead(60_000);
+    clock.lead(applied(60_000));
     assert_eq!(clock.now_ms(), Some(110_500));
 }
 
 #[test]
-fn a_long_stop_counts_a_quarter_of_an_hour() {
+fn without_a_hold_a_long_stop_counts_a_quarter_of_an_hour() {
     let (_, clock) = clock_at(YEAR_MS);
     clock.remember(DatedTime {
         time_ms: 70_000,
         day_ms: 0,
     });
-    clock.lead(60_000);
+    clock.accept_outages();
+    clock.lead(applied(60_000));
     assert_eq!(clock.now_ms(), Some(70_000 + HOUR_MS / 4));
 }
 
 #[test]
 fn a_long_outage_is_reported_until_a_log_time_is_known() {
     let hour = Duration::from_millis(HOUR_MS);
-    for (outage_ms, expected) in [(STOP_MS_MAX, None), (HOUR_MS, Some(hour))] {
+    for (outage_ms, expected) in [(SHORT_OUTAGE_MS_MAX, None), (HOUR_MS, Some(hour))] {
         let (_, clock) = clock_at(YEAR_MS + outage_ms);
         assert_eq!(clock.long_outage(), None, "a new cluster has no note");
         clock.remember(DatedTime {
@@ -280,7 +290,7 @@ fn a_long_outage_is_reported_until_a_log_time_is_known() {
         });
         clock.heard_follower(2, restarted(YEAR_MS + outage_ms, 70_000, YEAR_MS));
         assert_eq!(clock.long_outage(), expected, "the latest note counts");
-        clock.lead(60_000);
+        clock.lead(applied(60_000));
         assert_eq!(clock.long_outage(), None);
     }
 }
@@ -294,7 +304,7 @@ fn a_wall_clock_that_was_set_during_the_stop_moves_nothing() {
     });
     clock.heard_follower(2, follower(YEAR_MS + 5, 0));
     clock.heard_follower(3, follower(YEAR_MS + 7, 0));
-    clock.lead(60_000);
+    clock.lead(applied(60_000));
     assert_eq!(clock.now_ms(), Some(70_007), "two of three say so");
 }
 
@@ -306,7 +316,7 @@ fn a_time_that_was_heard_counts_more_than_a_note() {
         day_ms: YEAR_MS,
     });
     clock.heard_follower(2, follower(YEAR_MS, 70_000));
-    clock.lead(60_000);
+    clock.lead(applied(60_000));
     assert_eq!(clock.now_ms(), Some(70_000));
 }
 
@@ -331,7 +341,7 @@ fn a_follower_has_the_time_of_day_from_the_leader() {
 #[test]
 fn without_notes_the_time_goes_on_from_the_last_entry() {
     let (_, clock) = clock_at(YEAR_MS);
-    clock.lead(60_000);
+    clock.lead(applied(60_000));
     assert_eq!(clock.now_ms(), Some(60_000));
     assert_eq!(clock.time_of_day_ms(60_000), YEAR_MS);
 }
@@ -339,7 +349,7 @@ fn without_notes_the_time_goes_on_from_the_last_entry() {
 #[test]
 fn wall_clocks_beyond_all_time_are_cut_off() {
     let (_, clock) = clock_at(u64::MAX);
-    clock.lead(0);
+    clock.lead(applied(0));
     assert_eq!(clock.now_ms(), Some(LATEST_LOG_TIME));
     assert_eq!(clock.time_of_day_ms(LATEST_LOG_TIME), LATEST_LOG_TIME);
 }
@@ -353,7 +363,7 @@ fn who_hears_followers_alone_has_heard_no_leader() {
     hands.pass(700);
     clock.heard_follower(2, follower(50_700, 20_700));
     assert_eq!(clock.leader_age(), Some(Duration::from_millis(700)));
-    clock.lead(20_700);
+    clock.lead(applied(20_700));
     hands.pass(300);
     assert_eq!(clock.leader_age(), Some(Duration::ZERO));
     clock.follow();
@@ -366,11 +376,11 @@ fn clocks_that_were_wrong_in_different_terms_are_no_majority() {
     let (hands, clock) = clock_at(50_000);
     clock.heard_follower(2, follower(50_000 + HOUR_MS, 0));
     clock.heard_follower(3, follower(50_000, 0));
-    clock.lead(0);
+    clock.lead(applied(0));
     clock.follow();
     hands.set_ahead(HOUR_MS);
     clock.heard_follower(3, follower(50_000, 50_000));
-    clock.lead(50_000);
+    clock.lead(applied(50_000));
     assert_eq!(clock.dated_time().day_ms, 50_000);
 }
 
@@ -405,7 +415,7 @@ fn a_leader_elected_behind_a_congested_link_loses_only_the_possible_drift() {
         hands.pass(200);
         clock.heard_leader(1, undated(1_000 + heartbeat * 100));
     }
-    clock.lead(0);
+    clock.lead(applied(0));
     assert_eq!(clock.now_ms(), Some(4_996));
 }
 
@@ -434,7 +444,7 @@ fn one_wall_clock_of_two_does_not_set_the_time_of_day() {
                     false => clock.heard_leader(1, time),
                 }
                 clock.heard_follower(2, follower(other_ms, 0));
-                clock.lead(19_000);
+                clock.lead(applied(19_000));
                 assert_eq!(clock.dated_time(), time, "{own_ms} and {other_ms}");
             }
         }
@@ -455,7 +465,7 @@ fn an_old_note_does_not_favour_a_wall_clock_that_is_behind() {
             let (_, clock) = clock_at(own_ms);
             clock.remember(note);
             clock.heard_follower(2, follower(other_ms, time_ms));
-            clock.lead(19_000);
+            clock.lead(applied(19_000));
             assert_eq!(clock.dated_time().day_ms, right_ms, "{own_ms}, {note:?}");
         }
     }
@@ -467,7 +477,7 @@ fn the_clocks_of_former_members_do_not_count() {
     for node in 2..6 {
         clock.heard_follower(node, follower(YEAR_MS, 0));
     }
-    clock.lead(0);
+    clock.lead(applied(0));
     hands.pass(HOUR_MS);
     hands.set_ahead(HOUR_MS);
     clock.heard_follower(6, follower(YEAR_MS + 2 * HOUR_MS, 0));

@@ -150,7 +150,7 @@ impl ConditionKind {
                 "compare the key id in the log with `hikyaku issuer show`, and correct the source of the issuer's keys"
             }
             Self::TimeUncertain => {
-                "correct the clocks and start all nodes; if the jump was right, run `hikyaku cluster accept-time`"
+                "correct the clocks and start all nodes; if the clocks are right, run `hikyaku cluster accept-time`"
             }
             Self::TaskRestarted => {
                 "report the log line `panicked` as a bug; if it keeps recurring, restart the process"

@@ -14,12 +14,12 @@ use hikyaku_metadata::{
     Command, Envelope, Metadata, Reply, SetTimeOfDay, TypedCommand, encode_entry,
 };
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Feature, FormatLevel, RequestId};
-use hikyaku_raft::{Group, Peers, ProposeError};
+use hikyaku_queue::{Feature, FormatLevel, HeldTime, RequestId};
+use hikyaku_raft::{DatedTime, Group, Peers, ProposeError};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::clock::{DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, millis};
+use crate::clock::{DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LoggedTime, millis};
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::crowded_partitions::CrowdedPartitions;
 use crate::metadata::notifier::ChangeNotifier;
@@ -155,13 +155,13 @@ impl ControlPlane {
             if let Some(outage) = self.route.clock().long_outage() {
                 tracing::warn!(
                     outage_seconds = outage.as_secs(),
-                    "the clocks show a long outage: long delays and histories age by that time, even if the clocks are wrong; \
+                    "the clocks show a long outage: long delays and histories age by that time once it is accepted, so correct wrong clocks now; \
                      if the volumes are older images, later messages and revocations are lost: restart consumers (docs/recovery.md)"
                 );
             }
         }
-        match self.with_metadata(|metadata| metadata.now()) {
-            Some(applied_ms) if serving => self.route.clock().lead(applied_ms),
+        match self.with_metadata(logged_time) {
+            Some(logged) if serving => self.route.clock().lead(logged),
             Some(_) | None => self.route.clock().follow(),
         }
         self.serving.send_replace(serving);
@@ -477,6 +477,25 @@ impl ControlPlane {
         let mut changes = self.route.watch();
         // The caller checks again in both cases.
         tokio::time::timeout(pause, changes.changed()).await.ok();
+    }
+}
+
+/// The metadata logs no held time, because it has no long delays or histories.
+fn logged_time(metadata: &Metadata) -> LoggedTime {
+    let level = metadata.formats();
+    let mut applied = DatedTime {
+        time_ms: metadata.now(),
+        day_ms: 0,
+    };
+    if level.supports(Feature::HeldOutages) {
+        applied.day_ms = applied
+            .time_ms
+            .saturating_add_signed(metadata.day_offset_ms());
+    }
+    LoggedTime {
+        applied,
+        held: HeldTime::default(),
+        level,
     }
 }
 

@@ -32,6 +32,12 @@ fn describe(doubt: TimeDoubt) -> String {
             if by_ms > 0 { "ahead" } else { "back" },
             accepted_in.as_secs(),
         ),
+        TimeDoubt::HeldOutage { by_ms, accepted_in } => format!(
+            "after an outage, the wall clocks are {} s {} the cluster's time; the cluster keeps its time for another {} s",
+            by_ms.unsigned_abs() / 1_000,
+            if by_ms > 0 { "ahead of" } else { "behind" },
+            accepted_in.as_secs(),
+        ),
         TimeDoubt::NoMajority { spread_ms } => format!(
             "the wall clocks of the running nodes differ by {} s, and no majority agrees",
             spread_ms / 1_000,

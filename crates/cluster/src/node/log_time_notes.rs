@@ -9,16 +9,16 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hikyaku_raft::{DatedTime, GroupClock};
+use hikyaku_raft::DatedTime;
 use tokio::time::{Instant, sleep};
 
-use crate::clock::LogClock;
+use crate::clock::{LogClock, has_jumped};
 use crate::metadata::cluster_view::ClusterView;
 
 /// How often log time is noted.
 const INTERVAL: Duration = Duration::from_secs(60);
 
-/// How soon the first log time of a group is noted.
+/// How soon the first log time of a group is noted, and an accepted jump of its time of day.
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Log time by the number of the group.
@@ -56,16 +56,24 @@ impl TimeKeeper {
         }
     }
 
-    /// Notes log time when it becomes known and then every minute, until it is dropped.
+    /// Notes log time when it becomes known, when the time of day has jumped, and every minute, until it is dropped.
     pub(crate) async fn run(self: Arc<Self>) {
         let (mut noted_groups, mut noted_at) = (0, Instant::now());
+        let mut previous = self.times();
         loop {
             sleep(CHECK_INTERVAL).await;
             let groups = self
                 .clocks()
                 .filter_map(|(_, clock)| clock.now_ms())
                 .count();
-            if groups > noted_groups || noted_at.elapsed() >= INTERVAL {
+            let times = self.times();
+            let is_outdated = previous.iter().any(|(group, earlier)| {
+                times
+                    .get(group)
+                    .is_some_and(|later| has_jumped(*earlier, *later))
+            });
+            previous = times;
+            if is_outdated || groups > noted_groups || noted_at.elapsed() >= INTERVAL {
                 (noted_groups, noted_at) = (groups, Instant::now());
                 self.note().await;
             }
@@ -74,19 +82,20 @@ impl TimeKeeper {
 
     /// Notes log time for the groups where it is known with its time of day. The others keep their last note.
     pub(crate) async fn note(&self) {
-        let times = self
-            .clocks()
-            .map(|(group, clock)| match clock.leading_for() {
-                Some(_) => (group, clock.dated_time()),
-                None => (group, clock.noted_time()),
-            });
-        let note: TimeNote = times.filter(|(_, time)| time.time_ms > 0).collect();
+        let note = self.times();
         if note.is_empty() {
             return; // the last note says more
         }
         if let Err(error) = self.notes.store(note).await {
             tracing::warn!(%error, "failed to save the log time");
         }
+    }
+
+    fn times(&self) -> TimeNote {
+        let times = self
+            .clocks()
+            .map(|(group, clock)| (group, clock.time_to_note()));
+        times.filter(|(_, time)| time.time_ms > 0).collect()
     }
 
     /// The clock of each group, by the group's number.

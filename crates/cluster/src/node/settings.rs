@@ -56,6 +56,8 @@ pub struct NodeSettings {
     pub grow_spreads: bool,
     /// Whether this node, as metadata leader, finalizes an upgrade as soon as all members run it.
     pub auto_finalize: bool,
+    /// Whether the wall clocks are accepted at once after a long outage, as on a development server.
+    pub accepts_outages: bool,
     /// For the whole cluster, in ms: how long the name of a deleted queue cannot be used again, and how long
     /// after a purge the next one is refused. Replaces what other nodes have set; `None` keeps it.
     pub cooldown_ms: Option<u64>,

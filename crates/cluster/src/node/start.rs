@@ -28,6 +28,7 @@ use super::snapshot_monitor::monitor_snapshots;
 use super::spread_scaler::{BUSY_QUEUES_WAITING, SpreadScaler};
 use super::volume_monitor::monitor_volume;
 use super::zone_monitor::monitor_zones;
+use crate::clock::LogClock;
 use crate::consumption::ConsumptionTable;
 use crate::delivery_turns::supervise_turns;
 use crate::encryption::data_keys::DataKeys;
@@ -144,6 +145,9 @@ impl Node {
             heard: Mutex::default(),
             key_reports: Default::default(),
         });
+        if settings.accepts_outages {
+            view.clocks().for_each(LogClock::accept_outages);
+        }
         let time_keeper = parts.time_notes.map(|notes| (notes, Arc::clone(&view)));
         let time_keeper = time_keeper.map(|(notes, view)| Arc::new(TimeKeeper { view, notes }));
         if let Some(keeper) = &time_keeper {

@@ -2,8 +2,8 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use hikyaku_queue::{
-    Command, FormatLevel, Operation, SHORT_DELAY_MAX_MS, encode_dated_head, encode_head,
-    encode_head_with_level, encode_step_head,
+    Command, FormatLevel, HeldTime, HoldHead, Operation, SHORT_DELAY_MAX_MS, encode_dated_head,
+    encode_head, encode_head_with_level, encode_hold_head, encode_step_head,
 };
 use hikyaku_raft::SHARED_BODY_BYTES;
 
@@ -42,6 +42,8 @@ pub struct EntryTime {
     pub sets_level: Option<FormatLevel>,
     /// The format level, if that difference changes by a step of the wall clocks.
     pub step_at_level: Option<FormatLevel>,
+    /// The held time and the format level, if the entry has to change the held time in the machine.
+    pub sets_held: Option<(HeldTime, FormatLevel)>,
 }
 
 /// The delays of an operation's messages that end by the time of day, in ms.
@@ -83,7 +85,16 @@ impl Batch {
                 }
             }
         }
-        let head = if let Some(level) = time.step_at_level {
+        let head = if let Some((held, level)) = time.sets_held {
+            let head = HoldHead {
+                now: time.now_ms,
+                day_offset_ms: time.day_offset_ms,
+                is_step: time.step_at_level.is_some(),
+                level,
+                held,
+            };
+            encode_hold_head(head, &commands)
+        } else if let Some(level) = time.step_at_level {
             encode_step_head(time.now_ms, time.day_offset_ms, level, &commands)
         } else if let Some(level) = time.sets_level {
             encode_head_with_level(time.now_ms, time.day_offset_ms, level, &commands)
@@ -195,6 +206,7 @@ mod tests {
         sets_day: false,
         sets_level: None,
         step_at_level: None,
+        sets_held: None,
     };
 
     type Waiting = oneshot::Receiver<Result<Answered, SubmitError>>;

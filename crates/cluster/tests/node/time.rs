@@ -31,6 +31,7 @@ struct Machine {
     disk: Arc<SimDisk>,
     clocks: Arc<Clocks>,
     notes: Arc<Notes>,
+    is_development: bool,
 }
 
 struct Clocks {
@@ -76,6 +77,15 @@ impl Machine {
             disk: Arc::new(SimDisk::new(1)),
             clocks: Arc::new(clocks),
             notes: Arc::default(),
+            is_development: false,
+        }
+    }
+
+    /// The machine of a development server, which accepts an outage at once.
+    fn for_development() -> Self {
+        Self {
+            is_development: true,
+            ..Self::new()
         }
     }
 
@@ -83,6 +93,7 @@ impl Machine {
         let mut builder = NodeBuilder::standalone(&self.disk);
         builder.clock = Arc::clone(&self.clocks) as _;
         builder.time_notes = Some(Arc::clone(&self.notes) as _);
+        builder.settings.accepts_outages = self.is_development;
         start_ready(builder).await
     }
 
@@ -168,8 +179,8 @@ async fn a_wrong_wall_clock_at_the_first_start_is_forgotten_when_the_correction_
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_stop_of_the_whole_cluster_costs_no_message_and_ends_deduplication() {
-    let machine = Machine::new();
+async fn a_stop_of_a_development_server_costs_no_message_and_ends_deduplication() {
+    let machine = Machine::for_development();
     let node = machine.start().await;
     let orders = queue_with(&node, "orders.fifo", true, retention(4 * DAY_MS)).await;
     send(&node, &orders, vec![ordered("a", 1)]).await;
@@ -193,7 +204,7 @@ async fn a_power_cut_in_the_first_minute_counts_as_time() {
     tokio::time::sleep(Duration::from_secs(2)).await;
     drop(node);
     machine.lose_power();
-    machine.set_wall_clock(HOUR_MS);
+    machine.set_wall_clock(6 * MINUTE_MS);
 
     let node = machine.start().await;
     let again = try_send(&node, &orders, vec![ordered("a", 1)]).await;
@@ -227,7 +238,7 @@ async fn an_outage_counts_as_time_with_a_missing_or_old_note() {
 /// Volumes of the first release have no note.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn without_a_note_the_time_goes_on_from_the_last_entry() {
-    let mut machine = Machine::new();
+    let mut machine = Machine::for_development();
     let node = machine.start().await;
     let orders = queue_with(&node, "orders", false, retention(DAY_MS)).await;
     send(&node, &orders, vec![message(1)]).await;
@@ -248,7 +259,7 @@ async fn without_a_note_the_time_goes_on_from_the_last_entry() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_first_queue_after_a_restart_with_a_corrected_clock_has_the_right_date() {
     for first_run_s in [0, 5] {
-        let machine = Machine::new();
+        let machine = Machine::for_development();
         machine.set_wall_clock(365 * DAY_MS);
         let node = machine.start().await;
         tokio::time::sleep(Duration::from_secs(first_run_s)).await;
@@ -304,5 +315,69 @@ async fn a_long_delay_that_begins_during_a_held_step_is_not_shortened_by_it() {
         tokio::time::sleep(Duration::from_secs(2)).await;
         assert_eq!(bodies(&node.received(&orders, up_to(10)).await), expected);
     }
+    node.stop().await;
+}
+
+fn delayed_by(delay_ms: u64, message: Outgoing) -> Vec<Outgoing> {
+    vec![Outgoing {
+        delay_ms: Some(delay_ms),
+        ..message
+    }]
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_step_from_before_a_restart_is_no_outage() {
+    for step_ms in [10 * MINUTE_MS, 14 * HOUR_MS] {
+        for mut machine in [Machine::new(), Machine::for_development()] {
+            let case = format!("{step_ms} ms, development: {}", machine.is_development);
+            let node = machine.start().await;
+            tokio::time::sleep(Duration::from_secs(5)).await;
+            let orders = queue(&node, "orders.fifo", true).await;
+            let later = queue(&node, "later", false).await;
+            machine.set_wall_clock(step_ms);
+            send(&node, &later, delayed_by(20 * MINUTE_MS, message(2))).await;
+            send(&node, &orders, vec![ordered("a", 1)]).await;
+            drop(node);
+            machine.lose_power();
+
+            let node = machine.start().await;
+            let again = try_send(&node, &orders, vec![ordered("a", 1)]).await;
+            assert!(again.expect("sent")[0].duplicate, "{case}");
+            for (minutes, expected) in [(19, &[][..]), (2, &[2])] {
+                machine.sleep(minutes * MINUTE_MS);
+                tokio::time::sleep(Duration::from_secs(2)).await;
+                let received = node.received(&later, up_to(10)).await;
+                assert_eq!(bodies(&received), expected, "{case}");
+            }
+            node.stop().await;
+        }
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_long_outage_counts_after_its_hold_and_only_for_earlier_messages() {
+    let machine = Machine::new();
+    let node = machine.start().await;
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    let attributes = Attributes {
+        visibility_timeout_ms: Some(12 * HOUR_MS),
+        ..Attributes::default()
+    };
+    let orders = queue_with(&node, "orders", false, attributes).await;
+    send(&node, &orders, delayed_by(2 * HOUR_MS, message(1))).await;
+    send(&node, &orders, delayed_by(10 * HOUR_MS, message(3))).await;
+    node.stop().await;
+    machine.set_wall_clock(9 * HOUR_MS);
+
+    let node = machine.start().await;
+    send(&node, &orders, delayed_by(30 * MINUTE_MS, message(2))).await;
+    for (minutes, due) in [(9, 1), (18, 2), (28, 3)] {
+        for (minutes, expected) in [(minutes, &[][..]), (2, &[due])] {
+            machine.sleep(minutes * MINUTE_MS);
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            assert_eq!(bodies(&node.received(&orders, up_to(10)).await), expected);
+        }
+    }
+    assert_eq!(node.conditions().detail(ConditionKind::TimeUncertain), None);
     node.stop().await;
 }

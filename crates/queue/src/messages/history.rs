@@ -64,10 +64,20 @@ impl History {
         last.unwrap_or(PackedName::BEFORE_ALL)
     }
 
-    /// Moves the stamps with a step of the time of day, so that every message keeps its age.
-    pub fn follow_step(&mut self, step_ms: i64) {
-        self.names
-            .restamp(|stamp| stamp.saturating_add_signed(step_ms).min(LATEST_LOG_TIME));
+    /// Moves the stamps with a step of the time of day, so that the messages of the entries from `first_index` on keep their
+    /// age. A step back must move all stamps.
+    pub fn follow_step(&mut self, step_ms: i64, first_index: u64) {
+        self.names.restamp(|range| {
+            let moved_ms = if range.last().index() < first_index {
+                0
+            } else {
+                step_ms
+            };
+            range
+                .sent_at()
+                .saturating_add_signed(moved_ms)
+                .min(LATEST_LOG_TIME)
+        });
     }
 
     /// Drops up to `budget` ranges that were sent at or before `horizon`.

@@ -100,11 +100,16 @@ impl ScheduledMessages {
         self.by_name.update_all(|it| it.ttl_seconds = 0);
     }
 
-    /// Moves the due times with a step of the time of day.
-    pub fn follow_step(&mut self, step_ms: i64) {
+    /// Moves the due times with a step of the time of day, for the messages of the entries from `first_index` on.
+    pub fn follow_step(&mut self, step_ms: i64, first_index: u64) {
         let by_day = &mut self.by_due[Clock::Day as usize];
         for ((due, name), ()) in std::mem::take(by_day).iter() {
-            let due = due.saturating_add_signed(step_ms);
+            let moved_ms = if name.index() < first_index {
+                0
+            } else {
+                step_ms
+            };
+            let due = due.saturating_add_signed(moved_ms);
             by_day.insert((due, name), ());
             self.by_name
                 .get_mut(name)

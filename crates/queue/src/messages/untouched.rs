@@ -219,14 +219,9 @@ impl UntouchedMessages {
     }
 
     /// Changes every stamp, by a function that keeps their order.
-    pub fn restamp(&mut self, change: impl Fn(u64) -> u64) {
+    pub fn restamp(&mut self, change: impl Fn(NameRange) -> u64) {
         let ranges = self.iter().map(|range| {
-            NameRange::new(
-                range.first,
-                change(range.sent_at()),
-                range.entries(),
-                range.count(),
-            )
+            NameRange::new(range.first, change(range), range.entries(), range.count())
         });
         self.ranges = ranges.collect();
     }

@@ -135,6 +135,10 @@ impl Partition {
             writer.flag(self.net_step_ms.is_some());
             writer.signed(self.net_step_ms.unwrap_or(0));
         }
+        if self.format_level().supports(Feature::HeldOutages) {
+            self.held_time.write(&mut writer);
+            self.resumed_at_index.write(&mut writer);
+        }
         if self.format_level().supports(Feature::Topics) {
             self.outboxes.write(&mut writer);
         }
@@ -204,6 +208,10 @@ impl Partition {
         if partition.format_level().supports(Feature::ClockSteps) {
             let has_stepped = reader.flag("clock step")?;
             partition.net_step_ms = has_stepped.then_some(reader.signed("clock step")?);
+        }
+        if partition.format_level().supports(Feature::HeldOutages) {
+            partition.held_time = Coded::read(&mut reader, "held time")?;
+            partition.resumed_at_index = Coded::read(&mut reader, "end of an outage")?;
         }
         if partition.format_level().supports(Feature::Topics) {
             partition.outboxes = Outboxes::read(&mut reader)?;

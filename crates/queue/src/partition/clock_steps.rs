@@ -1,9 +1,14 @@
 //! Changes the time of day. During an outage time has passed, so what is due happens. In a step of the wall clocks none
 //! has, so long delays and histories keep the time that they have left.
+//!
+//! A leader accepts a long outage only after it has served for a while. For the messages that were sent meanwhile, the
+//! change is a step.
 
 use super::Partition;
 use crate::format::Feature;
+use crate::held_time::{HeldTime, shortest_outage_ms};
 use crate::ids::QueueId;
+use crate::slice::option_state::OptionState;
 
 /// A smaller change of the time of day is no step, in ms. It arises when a clock is first synchronized, or a virtual machine
 /// was paused.
@@ -13,23 +18,47 @@ pub const STEP_MS_MAX: u64 = 30_000;
 const TICK_WAIT_MS_MAX: u64 = 15 * 60 * 1_000;
 
 impl Partition {
+    /// What the leader held at the last entry.
+    pub fn held_time(&self) -> HeldTime {
+        self.held_time
+    }
+
+    pub(super) fn set_held_time(&mut self, held: HeldTime) {
+        let index = self.resumed_at_index.unwrap_or(self.applied.index);
+        self.resumed_at_index = held.has_outage.then_some(index);
+        self.held_time = held;
+    }
+
     pub(super) fn set_time_of_day(&mut self, offset_ms: i64, is_step: bool) {
         let before_ms = self.time_of_day.offset_at(self.applied.now);
         let change_ms = offset_ms.saturating_sub(before_ms);
-        let behind_ms = self.net_step_ms.unwrap_or(0).min(0).saturating_neg();
-        // An outage neither sets the time back, nor is it what undoes the steps back so far.
-        let step_ms = if is_step || change_ms < 0 {
-            change_ms
-        } else if change_ms.saturating_add_unsigned(STEP_MS_MAX) >= behind_ms {
-            change_ms.min(behind_ms)
-        } else {
+        let outage_ms = if is_step && !self.held_time.has_outage {
             0
+        } else {
+            self.outage_within(change_ms)
         };
+        let step_ms = change_ms.saturating_sub(outage_ms);
         self.time_of_day.set(self.applied.now, offset_ms);
         if step_ms.unsigned_abs() > STEP_MS_MAX && self.format_level().supports(Feature::ClockSteps)
         {
             self.follow_step(step_ms);
         }
+        if let Some(first_index) = self.resumed_at_index.filter(|_| outage_ms > 0) {
+            // Replays must learn that the stamps of a history can differ from the times in its bodies.
+            self.net_step_ms.get_or_insert(0);
+            self.change_option_states(|state| {
+                state.scheduled.follow_step(outage_ms, first_index);
+                state.history.follow_step(outage_ms, first_index);
+            });
+        }
+    }
+
+    /// The part of a change after a restart in which time has passed. It is never negative.
+    fn outage_within(&self, change_ms: i64) -> i64 {
+        let outage_ms = shortest_outage_ms(change_ms, self.held_time.step_ms).cast_signed();
+        let behind_ms = self.net_step_ms.unwrap_or(0).min(0).saturating_neg();
+        // What undoes the accepted steps back is their correction.
+        shortest_outage_ms(outage_ms, behind_ms).cast_signed()
     }
 
     /// It visits every scheduled message, range of a history and keyed timer.
@@ -37,6 +66,16 @@ impl Partition {
         self.net_step_ms = Some(self.net_step_ms.unwrap_or(0).saturating_add(step_ms));
         let day_ms = self.moment().day_ms;
         let rewinds_ticks = step_ms < 0 && step_ms.unsigned_abs() > TICK_WAIT_MS_MAX;
+        self.change_option_states(|state| {
+            state.scheduled.follow_step(step_ms, 0);
+            state.history.follow_step(step_ms, 0);
+            if rewinds_ticks {
+                state.timers.rewind(day_ms);
+            }
+        });
+    }
+
+    fn change_option_states(&mut self, change: impl Fn(&mut OptionState)) {
         let queues: Vec<QueueId> = self.slices.keys().copied().collect();
         for queue in queues {
             let hosted = self
@@ -46,11 +85,7 @@ impl Partition {
             let Some(state) = hosted.and_then(|hosted| hosted.slice.option_state.as_mut()) else {
                 continue;
             };
-            state.scheduled.follow_step(step_ms);
-            state.history.follow_step(step_ms);
-            if rewinds_ticks {
-                state.timers.rewind(day_ms);
-            }
+            change(state);
             self.reindex(queue);
         }
     }

@@ -36,6 +36,7 @@ use crate::codec::DecodeError;
 use crate::command::{Command, Head, Operation, read_head};
 use crate::descriptor::{Descriptor, QueueState};
 use crate::format::{Feature, FormatLevel};
+use crate::held_time::HeldTime;
 use crate::ids::{FIRST_EPOCH, INDEX_LIMIT, PartitionId, QueueId, RequestId};
 use crate::messages::scheduled::Moment;
 use crate::operation::{self, context::Context};
@@ -87,6 +88,9 @@ pub struct Partition {
     time_of_day: TimeOfDay,
     /// The sum of all steps of the time of day; `None` before the first.
     net_step_ms: Option<i64>,
+    held_time: HeldTime,
+    /// The index of the first entry after an outage, while that outage is held.
+    resumed_at_index: Option<u64>,
     /// The highest level that an entry has carried; `None` below [`Feature::PartitionLevel`].
     logged_level: Option<FormatLevel>,
     requests: Requests,
@@ -114,6 +118,8 @@ impl Partition {
             applied: Applied::default(),
             time_of_day: TimeOfDay::default(),
             net_step_ms: None,
+            held_time: HeldTime::default(),
+            resumed_at_index: None,
             logged_level: None,
             requests: Requests::default(),
             slices: BTreeMap::new(),
@@ -138,6 +144,7 @@ impl Partition {
             now,
             day_offset_ms,
             is_step,
+            held,
             level,
             commands,
         } = read_head(head)?;
@@ -153,6 +160,9 @@ impl Partition {
         self.logged_level = self.logged_level.max(level);
         if let Some(offset_ms) = day_offset_ms {
             self.set_time_of_day(offset_ms, is_step);
+        }
+        if let Some(held) = held {
+            self.set_held_time(held);
         }
         self.garbage.clear();
         let mut budget = commands.len() * REQUESTS_FORGOTTEN_PER_COMMAND;

@@ -1,8 +1,8 @@
 //! Long delays, histories and keyed timers when the time of day jumps.
 
 use hikyaku_queue::{
-    AfterTick, Emit, Feature, FormatLevel, Operation, PutTimer, PutTimers, QueueKind, Reply, Tick,
-    encode_step_head,
+    AfterTick, Emit, Feature, FormatLevel, HeldTime, HoldHead, Operation, PutTimer, PutTimers,
+    QueueKind, Reply, Tick, encode_hold_head, encode_step_head,
 };
 
 use crate::keyed_timers::{TARGET, emit, items, tick_of, timer_at};
@@ -188,4 +188,52 @@ fn a_long_step_back_has_future_ticks_computed_again() {
     );
     assert_eq!(items(&queue, TARGET), []);
     assert!(queue.partition.next_ticks().eq([(next.at_ms, QUEUE)]));
+}
+
+#[test]
+fn a_hold_head_is_pinned() {
+    let held = HeldTime {
+        ahead_ms: 4,
+        step_ms: 3,
+        has_outage: true,
+    };
+    let head = HoldHead {
+        now: 5,
+        day_offset_ms: -2,
+        is_step: false,
+        level: Feature::HeldOutages.level(),
+        held,
+    };
+    assert_eq!(encode_hold_head(head, &[]), [5, 5, 3, 20, 0, 0, 8, 6, 1]);
+}
+
+#[test]
+fn a_held_outage_ages_only_what_was_sent_before_it() {
+    for step in [0, DAY] {
+        let mut queue = queue_at(FormatLevel::LATEST);
+        queue.send_messages(START, vec![with("before", 1, None, Some(3 * HOUR))]);
+        let held = HeldTime {
+            ahead_ms: (step + HOUR).cast_signed(),
+            step_ms: step.cast_signed(),
+            has_outage: true,
+        };
+        queue.hold(START, 0, held);
+        queue.send_messages(START, vec![with("during", 1, None, Some(3 * HOUR))]);
+        queue.hold(START, 0, held);
+        queue.reopen();
+        queue.hold(START + MINUTE, held.ahead_ms, HeldTime::default());
+
+        let history = queue.partition.export_history(QUEUE);
+        let stamps: Vec<u64> = history.map(|(_, at_ms)| at_ms).collect();
+        assert_eq!(stamps, [START + step, START + step + HOUR]);
+        for (passed, delayed) in [
+            (2 * HOUR - 1, 2),
+            (2 * HOUR, 1),
+            (3 * HOUR - 1, 1),
+            (3 * HOUR, 0),
+        ] {
+            queue.run_timers(START + passed);
+            assert_eq!(queue.counts(START + passed).2, delayed, "{step}, {passed}");
+        }
+    }
 }

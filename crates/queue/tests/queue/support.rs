@@ -139,6 +139,20 @@ impl Queue {
         self.partition.apply_entry(self.index, &head).unwrap();
     }
 
+    /// Logs what the leader holds, and how far the time of day is ahead of log time.
+    pub fn hold(&mut self, now: u64, day_offset_ms: i64, held: hikyaku_queue::HeldTime) {
+        self.index += 1;
+        let head = hikyaku_queue::HoldHead {
+            now,
+            day_offset_ms,
+            is_step: false,
+            level: FormatLevel::LATEST,
+            held,
+        };
+        let head = hikyaku_queue::encode_hold_head(head, &[]);
+        self.partition.apply_entry(self.index, &head).unwrap();
+    }
+
     /// Runs timers as a leader does, until nothing is due. Returns how many commands that took.
     pub fn run_timers(&mut self, now: u64) -> usize {
         let offset_ms = self.partition.day_offset_ms(now);

@@ -9,7 +9,6 @@ use tokio::time::Instant;
 
 use super::LeaderTask;
 use super::slow_disk::DISK_BUSY;
-use crate::clock::TimeDoubt;
 use crate::limits::refusals::Shortage;
 use crate::partition::batch::long_delays;
 use crate::partition::call::{Call, SubmitError};
@@ -105,8 +104,8 @@ impl LeaderTask {
         match &mut call.command.operation {
             Operation::Receive { .. } => self.is_cut_off && self.check_cut_off(),
             send @ (Operation::Send { .. } | Operation::Deliver(_)) => {
-                let is_far_off = |doubt| matches!(doubt, TimeDoubt::NoMajority { spread_ms } if spread_ms > DELAY_ERROR_MAX_MS);
-                long_delays(send).next().is_some() && self.clock.doubt().is_some_and(is_far_off)
+                long_delays(send).next().is_some()
+                    && self.clock.day_reading().margin_ms > DELAY_ERROR_MAX_MS
             }
             _ => false,
         }

@@ -1,30 +1,46 @@
 //! The times and the format level that the next entry carries.
 
-use hikyaku_queue::{Feature, FormatLevel, STEP_MS_MAX};
+use hikyaku_queue::{Feature, FormatLevel, HeldTime, STEP_MS_MAX};
 use hikyaku_raft::DatedTime;
 
 use super::LeaderTask;
-use crate::clock::DAY_TOLERANCE_MS;
+use crate::clock::{DAY_TOLERANCE_MS, LoggedTime};
 use crate::partition::batch::EntryTime;
 
+/// What the applied entries have set.
+struct Logged {
+    offset_ms: i64,
+    level: FormatLevel,
+    held: HeldTime,
+}
+
 impl LeaderTask {
-    /// Takes over log time. The volume's note may be missing or old, so a last entry with a time of day dates an outage too.
+    /// Takes over log time.
     pub(super) fn lead_clock(&self) {
         let time_ms = self.group.with_machine(|machine| machine.0.now());
-        let (offset_ms, logged) = self.logged_offset_and_level();
-        if logged.supports(Feature::WallClockTime) {
-            let day_ms = time_ms.saturating_add_signed(offset_ms);
-            self.clock.remember(DatedTime { time_ms, day_ms });
+        let logged = self.logged();
+        let mut applied = DatedTime { time_ms, day_ms: 0 };
+        if logged.level.supports(Feature::WallClockTime) {
+            applied.day_ms = time_ms.saturating_add_signed(logged.offset_ms);
         }
-        self.clock.lead(time_ms);
+        self.clock.lead(LoggedTime {
+            applied,
+            held: logged.held,
+            level: logged.level.max(self.view.catalogue.formats()),
+        });
     }
 
     /// Log time and time of day now. Messages keep the machine's difference between the two until it is too
     /// far from the wall clocks.
     pub(super) fn entry_time(&self) -> EntryTime {
         let now_ms = self.now_ms();
-        let (known_ms, logged) = self.logged_offset_and_level();
-        let (wanted_ms, day_margin_ms) = self.clock.day_offset_and_margin_ms();
+        let Logged {
+            offset_ms: known_ms,
+            level: logged,
+            held,
+        } = self.logged();
+        let day = self.clock.day_reading();
+        let wanted_ms = day.offset_ms;
         let is_far = known_ms.abs_diff(wanted_ms) > DAY_TOLERANCE_MS;
         let level = self.view.catalogue.formats().min(FormatLevel::LATEST);
         if logged > level {
@@ -34,27 +50,41 @@ impl LeaderTask {
         let is_dated = logged.supports(Feature::WallClockTime);
         let raises = level > logged && level.supports(Feature::PartitionLevel);
         let is_step = known_ms.abs_diff(wanted_ms) > STEP_MS_MAX && self.clock.has_stepped();
+        let entry_level = level.max(logged);
+        let sets_held = differs(held, day.held) && entry_level.supports(Feature::HeldOutages);
         EntryTime {
             now_ms,
             day_offset_ms: if is_far { wanted_ms } else { known_ms },
-            day_margin_ms,
+            day_margin_ms: day.margin_ms,
             sets_day: (is_far || !is_dated) && level.supports(Feature::WallClockTime),
             sets_level: raises.then_some(level),
-            step_at_level: Some(level.max(logged))
+            step_at_level: Some(entry_level)
                 .filter(|level| is_step && level.supports(Feature::ClockSteps)),
+            sets_held: sets_held.then_some((day.held, entry_level)),
         }
     }
 
-    /// Whether the time of day has jumped since the last entry. Timers follow only with the next one, and later it
+    /// Whether the time of day or the wall clocks have jumped since the last entry. Timers follow only with the next one, and later it
     /// would be unknown whether an outage or a step was the cause.
     pub(super) fn has_unlogged_jump(&self) -> bool {
-        let (known_ms, logged) = self.logged_offset_and_level();
-        logged.supports(Feature::ClockSteps)
-            && known_ms.abs_diff(self.clock.day_offset_ms()) > STEP_MS_MAX
+        let logged = self.logged();
+        let next = self.entry_time();
+        let has_jumped = logged.offset_ms.abs_diff(next.day_offset_ms) > STEP_MS_MAX;
+        next.sets_held.is_some() || (has_jumped && logged.level.supports(Feature::ClockSteps))
     }
 
-    fn logged_offset_and_level(&self) -> (i64, FormatLevel) {
-        self.group
-            .with_machine(|machine| (machine.0.day_offset_ms(u64::MAX), machine.0.format_level()))
+    fn logged(&self) -> Logged {
+        self.group.with_machine(|machine| Logged {
+            offset_ms: machine.0.day_offset_ms(u64::MAX),
+            level: machine.0.format_level(),
+            held: machine.0.held_time(),
+        })
     }
+}
+
+/// Whether two held times differ by more than readings of the same clocks do.
+fn differs(logged: HeldTime, current: HeldTime) -> bool {
+    logged.has_outage != current.has_outage
+        || logged.ahead_ms.abs_diff(current.ahead_ms) > DAY_TOLERANCE_MS
+        || logged.step_ms.abs_diff(current.step_ms) > DAY_TOLERANCE_MS
 }

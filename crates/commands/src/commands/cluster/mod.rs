@@ -43,7 +43,7 @@ pub enum Command {
     Finalize(Finalize),
     /// Accept the time that most nodes' clocks show, without the usual wait of 10 minutes.
     ///
-    /// Use it when the status reports `time_uncertain` and the clocks were right to jump. After a step ahead, the ticks that
+    /// Use it when the status reports `time_uncertain` and the clocks are right. After a step ahead or a long outage, the ticks that
     /// are due by the new time fire at once, which cannot be undone. Until a cluster is finalized at 0.15, long delays end too, and
     /// histories are trimmed.
     AcceptTime,

@@ -185,6 +185,8 @@ pub struct Model {
     pub now: u64,
     /// How far the time of day is ahead of log time in the next entry.
     pub day_offset_ms: i64,
+    /// If the next entry accepts a held outage: the index of the first entry after that outage, and its length in ms.
+    pub accepted_outage: Option<(u64, u64)>,
     pub queues: Vec<Queue>,
     tombstones: Vec<(QueueId, u64, u64)>,
     answered: Vec<Answered>,
@@ -224,6 +226,7 @@ impl Model {
             later: false,
             now: 0,
             day_offset_ms: 0,
+            accepted_outage: None,
             queues: vec![],
             tombstones: vec![],
             answered: vec![],
@@ -263,6 +266,7 @@ impl Model {
     }
 
     pub fn apply_entry(&mut self, index: u64, now: u64, commands: &[Command]) -> Vec<Reply> {
+        self.skip_outage();
         self.now = self.now.max(now);
         let mut name = Name { index, ordinal: 0 };
         let mut replies = Vec::new();

@@ -48,6 +48,25 @@ impl Model {
         Reply::TimersRun { has_more }
     }
 
+    /// The messages that were sent after an outage do not age when it is accepted.
+    pub(super) fn skip_outage(&mut self) {
+        let Some((first_index, outage_ms)) = self.accepted_outage.take() else {
+            return;
+        };
+        for queue in &mut self.queues {
+            for scheduled in &mut queue.scheduled {
+                if scheduled.is_by_day && scheduled.message.name.index >= first_index {
+                    scheduled.due += outage_ms;
+                }
+            }
+            for kept in &mut queue.history {
+                if kept.name.index >= first_index {
+                    kept.stamp += outage_ms;
+                }
+            }
+        }
+    }
+
     /// Whether running a queue's timers at `now` would change what clients see.
     pub fn has_timer_work(&self, id: QueueId, now: u64) -> bool {
         let day = now.saturating_add_signed(self.day_offset_ms);

@@ -1,0 +1,45 @@
+//! The difference between the wall clocks and the time of day that a leader has not accepted yet.
+//!
+//! It is in the log, so that a leader after a restart can tell an earlier step of the wall clocks from the outage.
+
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::Coded;
+use crate::partition::clock_steps::STEP_MS_MAX;
+
+/// See the module. The default means that the time of day follows the wall clocks.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct HeldTime {
+    /// How far the wall clocks are ahead of the time of day, in ms.
+    pub ahead_ms: i64,
+    /// The part of `ahead_ms` that arose while the group was running.
+    pub step_ms: i64,
+    /// Whether the group has had an outage whose length is not accepted yet.
+    pub has_outage: bool,
+}
+
+/// The shortest outage that explains wall clocks which are `ahead_ms` ahead of the time of day, in ms.
+///
+/// Before the outage they were `earlier_ms` ahead. They may have been corrected since then.
+pub fn shortest_outage_ms(ahead_ms: i64, earlier_ms: i64) -> u64 {
+    [ahead_ms, ahead_ms.saturating_sub(earlier_ms)]
+        .into_iter()
+        .filter(|outage_ms| outage_ms.saturating_add_unsigned(STEP_MS_MAX) >= 0)
+        .min()
+        .map_or(0, |outage_ms| outage_ms.max(0).unsigned_abs())
+}
+
+impl Coded for HeldTime {
+    fn write(&self, writer: &mut Writer) {
+        writer.signed(self.ahead_ms);
+        writer.signed(self.step_ms);
+        writer.flag(self.has_outage);
+    }
+
+    fn read(reader: &mut Reader<'_>, what: &'static str) -> Result<Self, DecodeError> {
+        Ok(Self {
+            ahead_ms: reader.signed(what)?,
+            step_ms: reader.signed(what)?,
+            has_outage: reader.flag(what)?,
+        })
+    }
+}
