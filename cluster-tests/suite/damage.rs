@@ -106,18 +106,11 @@ fn flip_some(volume: &Path, kind: &str, rng: &mut StdRng) -> anyhow::Result<Stri
     anyhow::bail!("nothing to flip in {}", volume.display())
 }
 
-/// Logs that were set aside.
-fn set_aside(volume: &Path) -> usize {
-    let entries = fs::read_dir(volume).into_iter().flatten().flatten();
-    let names = entries.map(|entry| entry.file_name().to_string_lossy().into_owned());
-    names.filter(|name| name.starts_with("log.damaged")).count()
-}
-
-/// Waits until the victim has found more damage than `before`, or has set its log aside.
-async fn found(server: &Server, before: u64, aside: usize) -> anyhow::Result<()> {
+/// Waits until the victim has found more damage than `before`.
+async fn found(server: &Server, before: u64) -> anyhow::Result<()> {
     let detected = MENDING.until("the detection", async || {
         let found = figure(server, "hikyaku_damage_total").await.unwrap_or(0);
-        Ok(found > before || set_aside(&server.data_dir()) > aside)
+        Ok(found > before)
     });
     detected.await.with_context(|| server.log_tail())
 }
@@ -173,7 +166,7 @@ async fn bits_that_rot_on_one_node_are_found_and_mended() -> anyhow::Result<()> 
         }
         sleep(MARKED).await;
         let volume = servers[VICTIM].data_dir();
-        let (kind, aside) = (KINDS[number % KINDS.len()], set_aside(&volume));
+        let kind = KINDS[number % KINDS.len()];
         let mut flipped = format!("seed {seed}, flip {number}");
         if number % 2 == 0 {
             // Down, and every other time it had no time to say goodbye.
@@ -184,11 +177,11 @@ async fn bits_that_rot_on_one_node_are_found_and_mended() -> anyhow::Result<()> 
             flipped += &format!(": down, {}", flip_some(&volume, kind, &mut rng)?);
             let restarted = servers[VICTIM].restart().await;
             restarted.with_context(|| flipped.clone())?;
-            found(&servers[VICTIM], 0, aside).await
+            found(&servers[VICTIM], 0).await
         } else {
             let before = figure(&servers[VICTIM], "hikyaku_damage_total").await?;
             flipped += &format!(": up, {}", flip_some(&volume, kind, &mut rng)?);
-            found(&servers[VICTIM], before, aside).await
+            found(&servers[VICTIM], before).await
         }
         .with_context(|| flipped.clone())?;
         let mended = whole(&servers, replicas).await;

@@ -25,6 +25,15 @@ const RUNBOOKS = [
     ],
   },
   {
+    signs: ["too few intact replicas"],
+    manual: "recovery.md#damaged-logs",
+    steps: [
+      "Start all nodes. A group resumes by itself if an intact replica has all its entries.",
+      "Otherwise preview a recovery: `hikyaku cluster recover --dry-run`.",
+      "Repeat it without `--dry-run`. Writes that all replicas have lost are gone.",
+    ],
+  },
+  {
     signs: ["is unreachable"],
     manual: "recovery.md#lost-nodes",
     steps: [
@@ -81,7 +90,7 @@ const RUNBOOKS = [
     signs: ["stale_volume"],
     manual: "recovery.md#volumes-from-older-images",
     steps: [
-      "The volume is older than what the node acknowledged. Start all other nodes.",
+      "The volume is an older image, or its log is damaged. Start all other nodes.",
       "Wait until its replicas are rebuilt before you stop any node.",
     ],
   },

@@ -96,3 +96,4 @@ pub use router::queue_numbers::{AllQueueNumbers, QueueNumbers};
 pub use router::stored_bytes::TooManyBytes;
 pub use router::{CallError, Router};
 pub use rule_targets::rule_target_id;
+pub use state_machines::METADATA_GROUP;

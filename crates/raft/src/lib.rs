@@ -35,6 +35,7 @@ mod transport;
 
 pub use blocking::DropInBackground;
 pub use config::RaftConfig;
+pub use group::only_voter::FIRST_RECOVERED_INDEX;
 pub use group::open::{DropGroupError, GroupSpec, OpenGroupError};
 pub use group::{
     Applied, Barrier, BodiesRead, Group, Leadership, ProposeError, SHARED_BODY_BYTES, Submitted,
@@ -46,6 +47,7 @@ pub use machine::{DatedTime, Encoder, FollowerClock, GroupClock, Machine, Machin
 pub use members::view::{Members, Replica};
 pub use members::{MembersError, TransferError};
 pub use node::RaftNode;
+pub use old_copy::salvage::salvage_as_stale;
 pub use recovery::Survivor;
 pub use snapshot::failures::SnapshotFailure;
 pub use tick::until_tick;

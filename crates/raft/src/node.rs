@@ -276,13 +276,30 @@ impl RaftNode {
             || divergence::may_have_diverged(&self.directory, group).await
     }
 
-    /// Whether the records of all replicas here were set aside, damaged, and the cluster may not know of
-    /// it yet. Then nothing may be opened here that was placed here before.
-    pub fn lost_its_records(&self) -> io::Result<bool> {
+    /// Whether the local replica of a group was salvaged, and no other replicas are known to make up for it. It must not
+    /// be dropped.
+    pub fn may_be_last_copy(&self, group: u64) -> bool {
+        self.directory.group(group).is_some_and(|core| {
+            self.lost_its_records() && !core.participation.takes_requests() && !core.log.is_lost()
+        })
+    }
+
+    /// Whether the log was salvaged. Its replicas are stale, and others may have vanished from it.
+    pub fn lost_its_records(&self) -> bool {
         self.log.lost_its_records()
     }
 
-    /// The cluster knows of all replicas that were lost here.
+    /// The damaged files and directories that were beside the log at the start.
+    pub fn quarantined_files(&self) -> &[String] {
+        self.log.quarantined_files()
+    }
+
+    /// Deletes the quarantined files. Blocks.
+    pub fn delete_quarantined_files(&self) -> io::Result<()> {
+        self.log.delete_quarantined_files()
+    }
+
+    /// Records that no salvaged replica is stale any longer, and that the cluster knows of those that vanished.
     pub fn acknowledge_loss(&self) -> io::Result<()> {
         self.log.acknowledge_loss()
     }
@@ -376,6 +393,17 @@ impl RaftNode {
             above_term,
         };
         recovery::outcome(recovery::continue_alone(&self.directory, request).await)
+    }
+
+    /// Stops the local replica of a group that a forced recovery has left out. It is then among the
+    /// [damaged](RaftNode::damaged) ones, unless it has diverged.
+    pub fn give_up_left_out(&self, group: u64) {
+        if let Some(core) = self.directory.group(group)
+            && core.participation.status() != CopyStatus::Diverged
+        {
+            core.log
+                .give_up("its group was recovered from another replica");
+        }
     }
 
     /// Sets the handler for the requests of other members. Called once.

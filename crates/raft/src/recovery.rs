@@ -18,9 +18,11 @@ use hikyaku_storage::{GroupId, Log, LogId};
 use openraft::async_runtime::WatchReceiver;
 use tonic::{Code, Request};
 
+use crate::blocking::on_disk;
 use crate::consensus::codec;
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
+use crate::group::fetch::ASKED_AT_ONCE;
 use crate::old_copy::progress::Progress;
 use crate::old_copy::remembered::RememberedReplicas;
 use crate::transport::peer_requests::PeerError;
@@ -28,6 +30,9 @@ use crate::transport::peers::Peers;
 
 /// How long a replica may take to become the only voter: it is closed and opened again.
 const ORDER_LIMIT: Duration = Duration::from_secs(30);
+
+/// How much of that time a salvaged replica may spend on fetching bodies.
+const FETCH_LIMIT: Duration = Duration::from_secs(15);
 
 /// A replica that is open on a node.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -49,6 +54,9 @@ pub struct Survivor {
 impl GroupCore {
     /// Makes this replica the only voter of its group, without asking the others.
     pub async fn continue_alone(&self, above_term: u64) -> io::Result<()> {
+        if self.log.is_in_salvaged_log() {
+            self.fetch_damaged_bodies().await?;
+        }
         let written = self.alone_order.give(above_term);
         // A core that died already is about to be opened again.
         self.raft().shutdown().await.ok();
@@ -56,6 +64,31 @@ impl GroupCore {
         written
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
             .unwrap_or_else(|_| Err(io::Error::other("the replica was closed")))
+    }
+
+    /// Fetches the bodies that only other replicas have, because those replicas are dropped after the recovery.
+    async fn fetch_damaged_bodies(&self) -> io::Result<()> {
+        let salvaged = self.log.clone();
+        on_disk(self.work, move || salvaged.check_newest_segment()).await?;
+        let mut fetched = 0;
+        let fetch_all = async {
+            let mut fetched_before = None;
+            // The list of damage is bounded, so a repair may reveal more.
+            while fetched_before.replace(fetched) != Some(fetched) {
+                let log = self.log.clone();
+                let names = on_disk(self.work, move || log.find_damaged_bodies()).await;
+                for names in names.chunks(ASKED_AT_ONCE) {
+                    fetched += self.fetcher.repair(self.id, &self.log, names).await.len();
+                }
+            }
+        };
+        let timed_out = tokio::time::timeout(FETCH_LIMIT, fetch_all).await.is_err();
+        if timed_out && fetched > 0 {
+            return Err(io::Error::other(
+                "it is still fetching messages from the other replicas; run the command again",
+            ));
+        }
+        Ok(())
     }
 }
 

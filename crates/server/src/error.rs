@@ -83,9 +83,9 @@ pub enum RunError {
     /// The log cannot be opened.
     #[error(transparent)]
     Log(#[from] OpenError),
-    /// A damaged log cannot be quarantined.
-    #[error("cannot quarantine the corrupted log: {source}")]
-    SetAside {
+    /// A damaged log cannot be salvaged.
+    #[error("cannot salvage the corrupted log: {source}")]
+    Salvage {
         /// Why.
         source: io::Error,
     },

@@ -324,11 +324,11 @@ async fn start_node(
     else {
         return Ok(Node::start(settings, parts).await?);
     };
-    // The first replicas of a quarantined log may have voted. The others bootstrap the groups without them, if they are a
+    // The first replicas of a salvaged log may have voted. The others bootstrap the groups without them, if they are a
     // majority, and then replace them.
     let replicas = settings.founders.len().min(settings.replication.into());
     let has_others = founding.founds_groups() && replicas >= 3;
-    if has_others && log.lost_its_records().map_err(RunError::Membership)? {
+    if has_others && log.lost_its_records() {
         tracing::warn!(
             "the log was corrupted during cluster bootstrap: if that affects a majority of the nodes, bootstrap the cluster \
              again on empty volumes"

@@ -15,8 +15,7 @@ pub enum OpenError {
     #[error("cannot open the log: {0}")]
     Io(#[from] io::Error),
     /// Bytes that were durable are damaged where votes, markers or framing may have been.
-    /// Every group named may have lost records: its replica must be dropped, never guessed. See
-    /// `quarantine`.
+    /// Every group may have lost records. `Salvage` keeps the rest.
     #[error("segment {segment:016x} is corrupted at offset {offset}: {what}; groups {groups:?}")]
     Damaged {
         /// The damaged segment.

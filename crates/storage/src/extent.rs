@@ -110,7 +110,7 @@ impl ExtentFile {
     }
 }
 
-/// How many logs are in quarantine on this disk.
+/// How many logs earlier releases have quarantined on this disk.
 fn quarantined_logs(disk: &dyn Disk) -> io::Result<u32> {
     let prefix = format!("{LOG_DIR}.damaged-");
     let names = disk.list("")?;

@@ -39,8 +39,9 @@ pub use disk::watchdog::{DiskState, DiskWatchdog};
 pub use disk::{Disk, DiskFile, is_full};
 pub use error::{CheckpointError, ClaimError, OpenError, ReadError};
 pub use integrity::damage::{Damages, Grade};
-pub use integrity::quarantine::{acknowledge_loss, is_quarantined, quarantine};
+pub use integrity::quarantine::restore_quarantined_log;
 pub use log::{GroupLog, Log};
+pub use recovery::salvage::{Salvage, SalvagedReplica};
 pub use stats::{DamageCounts, LogStats};
 pub use types::{
     BodyName, Checkpoint, Done, Entry, GroupId, GroupState, LeaderId, LiveRun, LogId, Work,

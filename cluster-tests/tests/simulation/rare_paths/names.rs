@@ -9,7 +9,7 @@ pub const RARE_PATHS: &[&str] = &[
     // Entries after the last durability marker are copied into a new segment.
     "unproven_tail_copied",
     "lost_log_end_detected",
-    "log_quarantined",
+    "log_salvaged",
     "footer_rebuilt_at_recovery",
     "interrupted_compaction_completed",
     "interrupted_install_completed",

@@ -30,12 +30,13 @@ pub fn a_log_is_corrupted(seed: u64) -> Outcome {
     let membership = disk.content("cluster").expect("the node is a member");
     let membership = String::from_utf8_lossy(&membership);
     assert!(membership.contains("groups new"), "{membership}");
-    disk.flip_bit(&newest_segment(&disk).expect("the log is open"), 0, 0);
+    // In the header of the first batch.
+    disk.flip_bit(&newest_segment(&disk).expect("the log is open"), 520, 0);
 
     cluster.start(victim);
     let files = cluster.machine(victim).disk().files();
-    let is_quarantined = files.iter().any(|path| path.starts_with("log.damaged"));
-    assert!(is_quarantined, "{files:?}");
+    let is_salvaged = files.iter().any(|path| path == "lost-replicas");
+    assert!(is_salvaged, "{files:?}");
     cluster.begin_load();
     cluster.finish()
 }

@@ -7,6 +7,7 @@
 pub mod bootstrap;
 pub mod clocks;
 pub mod connectivity;
+pub mod damaged_logs;
 mod driver;
 pub mod empty_catalogue;
 pub mod empty_receives;

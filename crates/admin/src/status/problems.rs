@@ -9,16 +9,27 @@ use super::{conditions, names};
 /// stands for its symptoms.
 pub fn problems(survey: &wire::Survey) -> Vec<String> {
     let lost = groups_without_quorum(survey);
-    let is_lost = |partition| lost.iter().any(|it| it.partition == partition);
+    let damaged = groups_with_damaged_majority(survey);
+    let is_lost = |partition| {
+        lost.iter()
+            .chain(&damaged)
+            .any(|group| group.partition == partition)
+    };
     let mut problems = Vec::new();
     if !lost.is_empty() {
         problems.push(quorum_loss(survey, &lost));
     }
+    if !damaged.is_empty() {
+        problems.push(damaged_majority(survey, &damaged));
+    }
     if !survey.current && !is_lost(None) {
+        let advice = match down(survey).next() {
+            Some(_) => "start the nodes that are down until a majority is reachable",
+            None => "all nodes are running, so if this lasts, check their logs",
+        };
         let node = names::id(survey.answered_by);
         problems.push(format!(
-            "the metadata leader did not respond, so this status is the last known state on node {node}: start the \
-             nodes that are down until a majority is reachable"
+            "the metadata leader did not respond, so this status is the last known state on node {node}: {advice}"
         ));
     }
     let members = survey.nodes.iter().filter(|node| is_member(node));
@@ -103,16 +114,37 @@ pub(crate) fn groups_without_quorum(survey: &wire::Survey) -> Vec<&wire::Group> 
     groups
 }
 
-fn quorum_loss(survey: &wire::Survey, lost: &[&wire::Group]) -> String {
+/// The groups that have no leader, and would have no majority of intact replicas even if all nodes were running.
+fn groups_with_damaged_majority(survey: &wire::Survey) -> Vec<&wire::Group> {
+    let is_damaged = |group: &&wire::Group| {
+        let voters = group.replicas.iter().filter(|replica| votes(replica));
+        group.leader.is_none() && voters.count() < quorum(group)
+    };
+    survey.groups.iter().filter(is_damaged).collect()
+}
+
+fn damaged_majority(survey: &wire::Survey, damaged: &[&wire::Group]) -> String {
+    format!(
+        "too few intact replicas are left of {}: if this lasts while all nodes run, `hikyaku cluster recover` resumes from \
+         the most complete replicas, without the writes that all of them have lost",
+        group_names(survey, damaged)
+    )
+}
+
+fn group_names(survey: &wire::Survey, lost: &[&wire::Group]) -> String {
     let partitions = lost.iter().filter(|it| it.partition.is_some()).count();
     let all = survey.groups.iter().filter_map(|it| it.partition).count();
-    let groups = match lost {
+    match lost {
         [only] => names::group(only),
         _ if partitions < lost.len() => {
             format!("the metadata and {partitions} of {all} partitions")
         }
         _ => format!("{partitions} of {all} partitions"),
-    };
+    }
+}
+
+fn quorum_loss(survey: &wire::Survey, lost: &[&wire::Group]) -> String {
+    let groups = group_names(survey, lost);
     let (nodes, flags): (Vec<_>, Vec<_>) = down(survey)
         .map(|node| {
             let id = names::id(node.node);
@@ -138,7 +170,8 @@ fn down(survey: &wire::Survey) -> impl Iterator<Item = &wire::Node> {
 /// The conditions that no other problem explains.
 fn causes(survey: &wire::Survey) -> impl Iterator<Item = &wire::Condition> {
     let node_down = down(survey).next().is_some();
-    let quorum_lost = !groups_without_quorum(survey).is_empty();
+    let quorum_lost = !groups_without_quorum(survey).is_empty()
+        || !groups_with_damaged_majority(survey).is_empty();
     let all = survey.conditions.iter();
     all.filter(move |it| !conditions::is_symptom(it, node_down, quorum_lost))
 }

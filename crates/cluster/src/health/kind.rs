@@ -108,7 +108,9 @@ impl ConditionKind {
     /// What an operator should do.
     pub fn remedy(self) -> &'static str {
         match self {
-            Self::StaleVolume => "start all other nodes, so that its replicas can be rebuilt",
+            Self::StaleVolume => {
+                "its replicas are rebuilt while the other nodes run; if all nodes run and a group stays without a leader, run `hikyaku cluster recover`"
+            }
             Self::DivergedReplica => {
                 "back up its volume, which may hold the only copy of acknowledged messages, then replace the node"
             }

@@ -62,7 +62,7 @@ impl CatchUp {
     /// Must be called before replicas are opened.
     pub fn new(dissemination: Arc<Dissemination>, raft: Arc<RaftNode>) -> Self {
         Self {
-            lost_replicas: raft.replicas().is_empty(),
+            lost_replicas: raft.replicas().is_empty() || raft.lost_its_records(),
             dissemination,
             raft,
             caught_up: BTreeSet::new(),
@@ -215,7 +215,7 @@ fn predecessors(cluster: &ClusterRecord, node: u64) -> BTreeSet<u64> {
 }
 
 /// The applied index of a group, if the responding node leads it. 0 from a release that reports no progress.
-fn leader_index(response: &wire::WatchResponse, group: GroupKey) -> Option<u64> {
+pub(super) fn leader_index(response: &wire::WatchResponse, group: GroupKey) -> Option<u64> {
     let number = group_number(group);
     let applied = response.applied.iter().find(|it| it.group == number);
     let leads = response.led.iter().any(|it| it.group == number);

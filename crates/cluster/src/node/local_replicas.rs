@@ -11,6 +11,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use hikyaku_metadata::{GroupKey, Metadata, NodeRecord, ReplicaDamaged, ReplicaId, Role};
@@ -53,6 +54,8 @@ pub struct LocalReplicas {
     pub observer: Option<Arc<dyn ApplyObserver>>,
     /// The open replicas. A damaged one is kept here without tasks.
     pub open: Mutex<BTreeMap<GroupKey, OpenReplica>>,
+    /// Whether this process has reported the replicas that vanished from a salvaged log.
+    pub has_reported_loss: AtomicBool,
 }
 
 /// An open replica and its tasks.
@@ -81,7 +84,7 @@ impl LocalReplicas {
             let replica = owner.unwrap_or(self.settings.node);
             replicas.insert(group_with_number(number), replica);
         }
-        if self.settings.founds_groups && self.raft.lost_its_records().unwrap_or(true) {
+        if self.settings.founds_groups && self.raft.lost_its_records() {
             return Err(StartError::LostAtFounding);
         }
         for (group, replica) in replicas {
@@ -144,8 +147,11 @@ impl LocalReplicas {
                     && self.drop_replica(group, open[&group]).await;
             }
         }
-        if !self.report_lost().await {
-            return false;
+        if self.raft.lost_its_records() {
+            if !self.report_lost().await {
+                return false;
+            }
+            done &= self.acknowledge_loss().await;
         }
         let open = self.open_replicas().await;
         for (group, (replica, role)) in wanted() {
@@ -201,33 +207,37 @@ impl LocalReplicas {
         reported
     }
 
-    /// Reports all replicas that were placed here when the records of this node were lost. Nothing may be
-    /// opened before that, not even a replica that is joining: it may have voted already.
+    /// Reports the replicas that are placed here and have vanished from a salvaged log. Nothing may be opened before
+    /// that, not even a replica that is joining: it may have voted already.
     async fn report_lost(&self) -> bool {
-        let raft = Arc::clone(&self.raft);
-        match hikyaku_tasks::blocking(move || raft.lost_its_records()).await {
-            Ok(false) => return true,
-            Ok(true) => {}
-            Err(error) => {
-                tracing::error!(%error, "failed to check whether replica data was lost");
-                return false;
-            }
+        if self.has_reported_loss.load(Ordering::Relaxed) {
+            return true;
         }
         if self.view.control.barrier().await.is_err() {
             tracing::warn!(
-                "this node's replica data is lost; cannot report it until the metadata leader is reachable"
+                "this node's log was corrupted; cannot report it until the metadata leader is reachable"
             );
             return false;
         }
         let open = self.open_replicas().await;
         let placed = self.view.catalogue.replicas_on(self.settings.node);
         for (group, (replica, _)) in placed {
-            let what = "this node's log was corrupted and has been quarantined";
-            if !open.contains_key(&group) && !self.report(group, replica, what).await {
+            let what = "the replica is missing from this node's corrupted log";
+            if open.get(&group) != Some(&replica.0) && !self.report(group, replica, what).await {
                 return false;
             }
         }
-        let reported = self.raft.acknowledge_loss();
+        self.has_reported_loss.store(true, Ordering::Relaxed);
+        true
+    }
+
+    /// Ends the special treatment of a salvaged log. `false` while one of its replicas is still stale.
+    async fn acknowledge_loss(&self) -> bool {
+        if !self.raft.stale_replicas().is_empty() {
+            return false;
+        }
+        let raft = Arc::clone(&self.raft);
+        let reported = hikyaku_tasks::blocking(move || raft.acknowledge_loss()).await;
         if let Err(error) = &reported {
             tracing::error!(%error, "failed to record that the data loss was reported");
         }
@@ -290,12 +300,13 @@ impl LocalReplicas {
     }
 
     async fn drop_replica(&self, group: GroupKey, replica: u64) -> bool {
-        if self.raft.may_have_diverged(group_number(group)).await {
+        let number = group_number(group);
+        if self.raft.may_be_last_copy(number) || self.raft.may_have_diverged(number).await {
             return false;
         }
         tracing::info!(%group, "removing a replica that is no longer assigned to this node");
         self.close(group).await;
-        let dropped = self.raft.drop_group(group_number(group), replica).await;
+        let dropped = self.raft.drop_group(number, replica).await;
         if let Err(error) = &dropped {
             tracing::error!(%group, %error, "failed to remove a replica");
         }

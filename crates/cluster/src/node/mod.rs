@@ -15,6 +15,7 @@ pub mod log_time_notes;
 mod member_addresses;
 mod memory_monitor;
 mod peer_requests;
+mod quarantine_cleanup;
 mod restart_monitor;
 mod settings;
 mod settings_sync;

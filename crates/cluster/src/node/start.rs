@@ -21,6 +21,7 @@ use super::log_time_notes::TimeKeeper;
 use super::member_addresses::{AddressSearch, process_elsewhere};
 use super::memory_monitor::monitor_memory;
 use super::peer_requests::PeerRequestHandler;
+use super::quarantine_cleanup::clean_up_quarantine;
 use super::restart_monitor::monitor_restarts;
 use super::settings::{NodeParts, NodeSettings, StartError};
 use super::settings_sync::SettingsSync;
@@ -225,6 +226,7 @@ impl Node {
             busy,
             observer,
             open: tokio::sync::Mutex::default(),
+            has_reported_loss: false.into(),
         });
         raft.answer(Arc::new(PeerRequestHandler {
             issuers: Arc::clone(&self.issuers.fetcher),
@@ -271,6 +273,14 @@ impl Node {
                 monitor_memory(view, raft)
             }),
         ]);
+        if !raft.quarantined_files().is_empty() {
+            let state = (Arc::clone(dissemination), Arc::clone(raft));
+            tasks.push(supervisor.spawn_restarting(
+                "quarantine_cleanup",
+                state,
+                |(peers, raft)| clean_up_quarantine(peers, raft),
+            ));
+        }
         if let Some(place) = self.settings.announces.clone() {
             let state = (Arc::clone(view), place, self.refusal.clone());
             tasks.push(supervisor.spawn_restarting(

@@ -33,8 +33,14 @@ pub async fn monitor_volume(view: Arc<ClusterView>, raft: Arc<RaftNode>) {
         for route in view.router.routes() {
             route.set_diverged(diverged.contains(&route.group()));
         }
-        let fault = "replicas from an older disk image are stale and do not vote";
-        update(ConditionKind::StaleVolume, fault, raft.stale_replicas());
+        if raft.lost_its_records() {
+            let fault = "its log was corrupted or shortened, and may have lost acknowledged writes";
+            view.conditions
+                .raise(ConditionKind::StaleVolume, fault.to_owned());
+        } else {
+            let fault = "replicas from an older disk image are stale and do not vote";
+            update(ConditionKind::StaleVolume, fault, raft.stale_replicas());
+        }
         let fault = "replicas hold committed entries that the other nodes have lost";
         update(ConditionKind::DivergedReplica, fault, diverged);
         tokio::time::sleep(until_tick(INTERVAL)).await;

@@ -180,6 +180,9 @@ impl Node {
         if let Some((GroupKey::Metadata, Some(copy))) = stuck.first() {
             self.continue_alone(GroupKey::Metadata, copy, &copies)
                 .await?;
+            self.leave_metadata_to(copy, &copies[&GroupKey::Metadata]);
+        } else if let Some((GroupKey::Metadata, copy)) = alone.first() {
+            self.leave_metadata_to(copy, &copies[&GroupKey::Metadata]);
         }
         self.wait_for_metadata().await?;
         let (copies, lost) = (&copies, &order.lost);
@@ -202,7 +205,8 @@ impl Node {
         // Only the first error is returned.
         let log = |error: &RecoveryError| tracing::warn!(%error, "failed to recover a group");
         for (group, copy) in alone {
-            outcome = outcome.and(self.finish(group, copy, lost).await.inspect_err(log));
+            let finished = self.finish(group, copy, &copies[&group], lost).await;
+            outcome = outcome.and(finished.inspect_err(log));
         }
         let work = stuck.into_iter().zip(places);
         let work = work.map(|((group, copy), place)| async move {
@@ -304,6 +308,17 @@ impl Node {
         }
     }
 
+    /// Gives up the local replica of the metadata if it is left out. While that replica is open, this node expects the
+    /// log time from it, and can send no command.
+    fn leave_metadata_to(&self, only_voter: &Copy, copies: &[Copy]) {
+        let local = copies.iter().find(|copy| copy.node == self.id());
+        if let Some(raft) = self.raft()
+            && local.is_some_and(|copy| copy.is_left_out_by(only_voter))
+        {
+            raft.give_up_left_out(group_number(GroupKey::Metadata));
+        }
+    }
+
     async fn wait_for_metadata(&self) -> Result<(), RecoveryError> {
         let deadline = Instant::now() + SETTLE_LIMIT;
         while self.control().barrier().await.is_err() {
@@ -316,15 +331,22 @@ impl Node {
     }
 
     /// Goes on where an earlier order was cut short: the replica became the only voter, and the metadata still place
-    /// others on lost nodes.
+    /// others on lost nodes, or list voters that were left out.
     async fn finish(
         &self,
         group: GroupKey,
         copy: &Copy,
+        copies: &[Copy],
         lost: &BTreeSet<u64>,
     ) -> Result<(), RecoveryError> {
         let members = self.replicas(group).await?.members;
-        if members.values().any(|member| lost.contains(&member.node)) {
+        let is_listed_voter = |copy: &Copy| {
+            let member = members.get(&copy.place().0);
+            member.is_some_and(|member| member.role == Role::Voter)
+        };
+        let mut left_out = copies.iter().filter(|other| other.is_left_out_by(copy));
+        let lists_left_out = is_listed_voter(copy) && left_out.any(is_listed_voter);
+        if lists_left_out || members.values().any(|member| lost.contains(&member.node)) {
             self.keep_only(group, copy.place()).await?;
         }
         Ok(())

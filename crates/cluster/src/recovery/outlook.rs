@@ -18,6 +18,12 @@ impl Copy {
         (ReplicaId(self.replica.replica), self.node)
     }
 
+    /// Whether it still counts itself as a voter, although `only_voter` has continued without it.
+    pub fn is_left_out_by(&self, only_voter: &Copy) -> bool {
+        let mut sets = self.replica.voters.iter();
+        self.node != only_voter.node && sets.any(|set| set.contains(&self.replica.replica))
+    }
+
     /// Whether its group has no other voter, as far as it knows.
     pub fn is_only_voter(&self) -> bool {
         self.replica.voters == [BTreeSet::from([self.replica.replica])]

@@ -9,11 +9,9 @@
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
-use std::sync::Arc;
 
 use futures_util::{Stream, StreamExt, stream};
 use hikyaku_storage::{self as storage, BodyName, GroupLog, ReadError, Work};
-use hikyaku_tasks::Mutex;
 use openraft::storage::{IOFlushed, LogState, RaftLogStorage};
 use openraft::{OptionalSend, RaftLogReader};
 use tokio::sync::oneshot;
@@ -33,9 +31,16 @@ pub struct LogStore {
     read_bytes: usize,
     /// Where damaged bodies come from; none in the storage suite.
     fetcher: Option<BodyFetcher>,
-    /// Damaged bodies of the last read that failed for them.
-    missing: Arc<Mutex<Vec<BodyName>>>,
     election_hold: ElectionHold,
+}
+
+/// What entries are read for.
+#[derive(Clone, Copy)]
+enum Purpose {
+    /// This replica applies or inspects them, and needs no bodies.
+    Local,
+    /// They are sent to another replica. openraft reads those only through `limited_get_log_entries`.
+    Replication,
 }
 
 impl LogStore {
@@ -45,7 +50,6 @@ impl LogStore {
             work,
             read_bytes,
             fetcher,
-            missing: Arc::default(),
             election_hold: ElectionHold::default(),
         }
     }
@@ -58,13 +62,13 @@ impl LogStore {
         }
     }
 
-    /// The damaged bodies for which the last read failed; none after any other failure.
-    pub fn missing_bodies(&self) -> Vec<BodyName> {
-        self.missing.lock().clone()
-    }
-
     /// Entries from the start of `range`, at most about `max_bytes` of them.
-    async fn read(&self, range: Range<u64>, max_bytes: usize) -> io::Result<Vec<Entry>> {
+    async fn read(
+        &self,
+        range: Range<u64>,
+        max_bytes: usize,
+        purpose: Purpose,
+    ) -> io::Result<Vec<Entry>> {
         if range.is_empty() {
             return Ok(Vec::new());
         }
@@ -72,7 +76,16 @@ impl LogStore {
             self.log.read_entries(range, max_bytes)
         } else {
             self.log.simulate_hang(storage::Operation::Read).await;
-            self.read_whole(range, max_bytes).await
+            match purpose {
+                Purpose::Local => {
+                    let log = self.log.clone();
+                    on_disk(self.work, move || {
+                        log.read_entries_to_apply(range, max_bytes)
+                    })
+                    .await
+                }
+                Purpose::Replication => self.read_whole(range, max_bytes).await,
+            }
         };
         let entries = entries.map_err(io::Error::other)?;
         entries
@@ -100,26 +113,13 @@ impl LogStore {
                     }),
                     Some(fetcher),
                 ) if repaired != Some(entry) => (fetcher, group, entry, ordinals),
-                (read, _) => {
-                    self.note_missing(&read);
-                    return read;
-                }
+                (read, _) => return read,
             };
             let names: Vec<BodyName> = ordinals.iter().map(|it| (entry, *it)).collect();
             // If that fails the next read says so.
             fetcher.repair(damaged.0, &self.log, &names).await;
             repaired = Some(entry);
         }
-    }
-
-    fn note_missing(&self, read: &Result<Vec<storage::Entry>, ReadError>) {
-        let missing = match read {
-            Err(ReadError::Bodies {
-                entry, ordinals, ..
-            }) => ordinals.iter().map(|it| (*entry, *it)).collect(),
-            Ok(_) | Err(_) => Vec::new(),
-        };
-        *self.missing.lock() = missing;
     }
 
     fn bounds(&self, range: &impl RangeBounds<u64>) -> Range<u64> {
@@ -151,7 +151,10 @@ impl RaftLogReader<TypeConfig> for LogStore {
         // Read piece by piece: after a restart the range may be all that was not checkpointed.
         stream::unfold(Some((store, bounds)), |state| async move {
             let (store, range) = state.filter(|(_, range)| !range.is_empty())?;
-            match store.read(range.clone(), store.read_bytes).await {
+            match store
+                .read(range.clone(), store.read_bytes, Purpose::Local)
+                .await
+            {
                 Ok(entries) if entries.is_empty() => {
                     let gap = format!("log entries {range:?} are missing");
                     Some((vec![Err(io::Error::other(gap))], None))
@@ -170,7 +173,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         &mut self,
         range: RB,
     ) -> Result<Vec<Entry>, io::Error> {
-        self.read(self.bounds(&range), usize::MAX).await
+        self.read(self.bounds(&range), usize::MAX, Purpose::Local)
+            .await
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, io::Error> {
@@ -183,7 +187,8 @@ impl RaftLogReader<TypeConfig> for LogStore {
         start: u64,
         end: u64,
     ) -> Result<Vec<Entry>, io::Error> {
-        self.read(start..end, self.read_bytes).await
+        self.read(start..end, self.read_bytes, Purpose::Replication)
+            .await
     }
 }
 

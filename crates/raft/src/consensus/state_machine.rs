@@ -325,7 +325,7 @@ fn encode_membership(membership: &StoredMembership) -> Bytes {
         .into()
 }
 
-fn decode_membership(bytes: &[u8]) -> io::Result<StoredMembership> {
+pub fn decode_membership(bytes: &[u8]) -> io::Result<StoredMembership> {
     let stored = wire::StoredMembership::decode(bytes).map_err(codec::CodecError::from)?;
     Ok(codec::stored_membership_from_wire(stored)?)
 }

@@ -101,20 +101,6 @@ impl BodyFetcher {
         (found, answered)
     }
 
-    /// Whether another replica answers that it does not have these bodies, and none has one of them.
-    pub async fn are_gone_elsewhere(&self, group: u64, names: &[BodyName]) -> bool {
-        let mut is_hosted = false;
-        for node in self.peers.nodes() {
-            if let Some(answer) = self.ask(node, group, names).await {
-                if !answer.bodies.is_empty() {
-                    return false;
-                }
-                is_hosted |= answer.hosted;
-            }
-        }
-        is_hosted
-    }
-
     async fn ask(&self, node: u64, group: u64, names: &[BodyName]) -> Option<wire::BodiesResponse> {
         let channel = self.peers.channel(node)?;
         let wanted = names.iter().map(|(entry, ordinal)| wire::WantedBody {

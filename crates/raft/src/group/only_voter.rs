@@ -26,6 +26,9 @@ const INDEX_LIMIT: u64 = 1 << 40;
 /// A recovery skips this fraction of the remaining indexes: four billion at first.
 const SKIPPED_FRACTION: u64 = 256;
 
+/// A group whose log ends below this index has never been forced to continue from one replica.
+pub const FIRST_RECOVERED_INDEX: u64 = INDEX_LIMIT / SKIPPED_FRACTION;
+
 /// Bytes of entries that are read at once.
 const READ_BYTES: usize = 4 << 20;
 
@@ -114,7 +117,7 @@ fn install_at(log: &GroupLog, machine: &dyn AnyMachine, end: u64, last: &Entry) 
     let mut next = checkpoint.map_or(0, |it| it.id.index + 1);
     while next < end {
         let entries = log
-            .read_entries(next..end, READ_BYTES)
+            .read_entries_to_apply(next..end, READ_BYTES)
             .map_err(io::Error::other)?;
         if entries.first().is_none_or(|first| first.id.index != next) {
             return Err(io::Error::other(format!("log entry {next} is missing")));

@@ -10,7 +10,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hikyaku_storage::{BodyName, ClaimError, GroupId, Log, Work};
+use hikyaku_storage::{ClaimError, GroupId, Log, Work};
 use hikyaku_tasks::{Mutex, RwLock, Task};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Config, ServerState};
@@ -364,18 +364,10 @@ impl Opener {
             work: self.work,
         };
         let config = Arc::clone(&self.config);
-        let reader = log.clone();
         let started = Raft::new(parts.spec.replica, config, links, log, machine).await;
-        let raft = match started {
-            Ok(raft) => raft,
-            Err(error) => {
-                let missing = reader.missing_bodies();
-                self.give_up_if_beyond_repair(parts, &missing).await;
-                return Err(io::Error::other(error));
-            }
-        };
+        let raft = started.map_err(io::Error::other)?;
         let others = raft.voter_ids().any(|voter| voter != parts.spec.replica);
-        if !others && self.sessions.peers().nodes().is_empty() {
+        if !others && self.sessions.peers().nodes().is_empty() && !parts.log.is_in_salvaged_log() {
             // A group of one has no other replica that could know whether its log is an old copy.
             parts.participation.set(CopyStatus::Current);
         }
@@ -384,16 +376,6 @@ impl Opener {
             began.map_err(io::Error::other)?;
         }
         Ok(raft)
-    }
-
-    /// Called when a group cannot be started. Damaged messages of its log come from other replicas; if these
-    /// have deleted them, they are at a later state, which this replica cannot reach by its log.
-    async fn give_up_if_beyond_repair(&self, parts: &Parts, missing: &[BodyName]) {
-        let group = parts.spec.group;
-        if !missing.is_empty() && self.fetcher.are_gone_elsewhere(group, missing).await {
-            let reason = "a message that its log needs is damaged, and no other replica has it";
-            parts.log.give_up(reason);
-        }
     }
 }
 

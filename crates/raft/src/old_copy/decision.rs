@@ -95,7 +95,7 @@ impl Evidence<'_> {
             .flatten()
             .map(|it| self.end(*it))
             .collect();
-        let Some(ends) = ends else {
+        let Some(ends) = ends.filter(|_| !self.is_excluded()) else {
             return Decision::Wait;
         };
         let furthest = ends.into_iter().fold(self.here, Progress::max);
@@ -103,6 +103,27 @@ impl Evidence<'_> {
             from: furthest.last,
             term: furthest.max(self.remembered()).term,
         }
+    }
+
+    /// Whether the intact voters make up for what the stale ones have lost. They do if every majority includes one of
+    /// them, or if one of them has every entry that is known to have existed. `known_here` is the furthest
+    /// progress that this node remembers of any replica.
+    pub fn is_covered(&self, known_here: Progress) -> bool {
+        let intact = self
+            .others()
+            .filter(|other| other.standing == Standing::Current);
+        let intact: Vec<OtherReplica> = intact.collect();
+        let is_in_every_majority = |set: &BTreeSet<u64>| {
+            let voters = intact.iter().filter(|other| set.contains(&other.replica));
+            2 * voters.count() >= set.len()
+        };
+        let ends = self.others().map(|other| other.end).chain([known_here]);
+        let known = ends.fold(self.here.max(self.remembered()), Progress::max);
+        let has_all = |other: &OtherReplica| {
+            let votes = self.voters.iter().any(|set| set.contains(&other.replica));
+            votes && other.end.last >= known.last
+        };
+        self.voters.iter().all(is_in_every_majority) || intact.iter().any(has_all)
     }
 
     /// Whether the replica has diverged from its group; `None` while more responses are needed. Only a majority
@@ -180,13 +201,24 @@ impl Evidence<'_> {
         let others = self.others().map(|other| other.replica);
         let heard: BTreeSet<u64> = others.chain([self.replica]).collect();
         let is_majority = |set: &BTreeSet<u64>| 2 * set.intersection(&heard).count() > set.len();
-        self.reported_voters.iter().any(|(node, sets)| {
+        self.later_voters().any(|sets| sets.iter().all(is_majority))
+    }
+
+    /// Whether the group has continued without this replica, as after a forced recovery.
+    pub fn is_excluded(&self) -> bool {
+        self.later_voters()
+            .any(|sets| !sets.iter().any(|set| set.contains(&self.replica)))
+    }
+
+    /// The voters that each intact replica with a longer log knows.
+    fn later_voters(&self) -> impl Iterator<Item = &Vec<BTreeSet<u64>>> {
+        self.reported_voters.iter().filter_map(|(node, sets)| {
             let is_ahead = matches!(
                 self.answers.get(node),
                 Some(Answer::Known { hosted: Some(other), .. })
                     if other.standing == Standing::Current && other.end.last > self.here.last
             );
-            is_ahead && !sets.is_empty() && sets.iter().all(is_majority)
+            (is_ahead && !sets.is_empty()).then_some(sets)
         })
     }
 
@@ -397,6 +429,34 @@ mod tests {
         let checking = says(at(7, 400), 3, at(3, 120), Standing::Checking);
         let both = [(20, old), (30, checking)];
         assert_eq!(decide(at(3, 90), &both, true), Decision::Wait);
+    }
+
+    #[test]
+    fn a_loss_is_covered_by_an_intact_voter_that_is_in_every_majority_or_lacks_nothing() {
+        let is_covered_knowing = |voters: &[u64], answer: Answer, known_here: Progress| {
+            Evidence {
+                replica: 1,
+                here: at(3, 90),
+                voters: &[voters.iter().copied().collect()],
+                nodes: &BTreeMap::from([(1, 10), (2, 20), (3, 30)]),
+                asked: &BTreeSet::from([20, 30]),
+                answers: &BTreeMap::from([(20, answer)]),
+                reported_voters: &BTreeMap::new(),
+                waited: true,
+                is_stale: true,
+            }
+            .is_covered(known_here)
+        };
+        let is_covered =
+            |voters: &[u64], answer| is_covered_knowing(voters, answer, Progress::default());
+        let intact = |remembered, end| says(at(3, remembered), 2, at(3, end), Standing::Current);
+        assert!(is_covered(&[1, 2, 3], intact(91, 91)));
+        assert!(!is_covered_knowing(&[1, 2, 3], intact(91, 91), at(3, 92)));
+        assert!(!is_covered(&[1, 2, 3], intact(92, 91)));
+        assert!(!is_covered(&[1, 2, 3], intact(80, 89)));
+        assert!(is_covered(&[1, 2], intact(80, 89)));
+        let stale = says(at(3, 90), 2, at(3, 99), Standing::Old);
+        assert!(!is_covered(&[1, 2], stale));
     }
 
     /// The members have changed since the copy was taken: 3 is gone, and 9 leads.

@@ -36,6 +36,9 @@
 //! of a group, and still know from another group that the volume is an image. So every query covers all replicas of the
 //! volume and goes to all nodes, and the finding is on disk before any replica is replaced.
 //!
+//! **A damaged log** is stale from the start ([`salvage`]). Its group restarts by itself only if an intact replica makes up
+//! for the loss. Otherwise the group waits for a forced recovery, which reuses no index of a lost entry.
+//!
 //! **If no responding node knows**, a stale replica votes, and its group may reuse the indexes of committed entries. It
 //! first skips many terms, so that the two histories share no log id. A replica that returns with the other history
 //! detects the conflict ([`divergence`]), stays out of the group and keeps its data.
@@ -48,6 +51,7 @@ pub mod exchange;
 pub mod participation;
 pub mod progress;
 pub mod remembered;
+pub mod salvage;
 pub mod volume;
 mod voters;
 
@@ -402,15 +406,6 @@ impl Checker {
     /// Whether the replica need not wait any longer.
     async fn decide(&self, core: &GroupCore, inquiry: &Inquiry) -> bool {
         let here = Progress::end_of(&core.log);
-        if let CopyStatus::Restarting { from } = core.participation.status() {
-            core.participation.needs_comparison.send_replace(false);
-            let caught_up = here.last >= Some(from) && is_durable(&core.log).await;
-            if caught_up {
-                tracing::info!(group = core.id, "a stale replica has caught up");
-                core.admit().await;
-            }
-            return caught_up;
-        }
         let group = Voters::of(core);
         let evidence = Evidence {
             replica: core.replica,
@@ -423,6 +418,17 @@ impl Checker {
             waited: inquiry.since.elapsed() >= self.peers.highest_latency().extend(ANSWER_TIMEOUT),
             is_stale: self.remembered.has_mark(Mark::Stale, key(core)),
         };
+        if let CopyStatus::Restarting { from } = core.participation.status() {
+            core.participation.needs_comparison.send_replace(false);
+            let caught_up = here.last >= Some(from) && is_durable(&core.log).await;
+            if caught_up {
+                tracing::info!(group = core.id, "a stale replica has caught up");
+                core.admit().await;
+            } else if evidence.is_excluded() {
+                core.participation.set(CopyStatus::Old);
+            }
+            return caught_up;
+        }
         let all_called = self
             .peers
             .nodes()
@@ -468,6 +474,12 @@ impl Checker {
                 }
                 core.admit().await;
                 true
+            }
+            Decision::Restart { .. }
+                if core.log.is_in_salvaged_log()
+                    && !evidence.is_covered(self.remembered.furthest(core.id)) =>
+            {
+                false
             }
             // Both destroy the evidence that the volume is stale. Without the marks, its other replicas could vote after
             // a restart.

@@ -90,7 +90,8 @@ impl fmt::Display for Progress {
     }
 }
 
-fn term_of(vote: Option<&[u8]>) -> u64 {
+/// The term of a stored vote; 0 without one.
+pub fn term_of(vote: Option<&[u8]>) -> u64 {
     let vote = vote.and_then(|bytes| codec::decode_vote(bytes).ok());
     vote.map_or(0, |vote| vote.leader_id.term)
 }

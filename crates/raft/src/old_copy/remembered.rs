@@ -59,7 +59,19 @@ impl RememberedReplicas {
             tracing::warn!(%error, "failed to read the stored replica progress and stale marks");
             None
         });
+        let has_lost_marks = note.is_none() && log.lost_its_records();
         let mut known = note.map(|note| decode(&note)).unwrap_or_default();
+        if has_lost_marks {
+            let owners = log.replicas().into_iter();
+            let marks = owners.filter_map(|(group, owner)| Some((Mark::Stale, (group.0, owner?))));
+            known.marks.extend(marks);
+        }
+        // The other nodes must learn what a salvaged replica has lost, or they would resume without it.
+        for (_, (group, replica)) in &known.marks {
+            if let Some(lost) = known.replicas.get(&(*group, *replica)) {
+                known.own.insert(*group, (*replica, *lost));
+            }
+        }
         known.durable_marks = known.marks.clone();
         Self {
             log,
@@ -77,9 +89,15 @@ impl RememberedReplicas {
 
     /// The highest term in which any replica of the group is known to have voted.
     pub fn highest_term(&self, group: u64) -> u64 {
+        self.furthest(group).term
+    }
+
+    /// The furthest progress that any replica of the group is known to have made.
+    pub fn furthest(&self, group: u64) -> Progress {
         let known = self.lock();
         let replicas = known.replicas.range((group, 0)..=(group, u64::MAX));
-        replicas.map(|(_, it)| it.term).max().unwrap_or(0)
+        let progress = replicas.map(|(_, progress)| *progress);
+        progress.fold(Progress::default(), Progress::max)
     }
 
     /// A replica has confirmed this, or something further before.
@@ -184,6 +202,20 @@ impl RememberedReplicas {
     }
 }
 
+/// Adds stale marks to an encoded note, with the progress that each replica is known to have lost.
+pub fn with_stale_marks(note: &[u8], replicas: &ProgressByGroup) -> Vec<u8> {
+    let mut known = decode(note);
+    for (group, (replica, lost)) in replicas {
+        let key = (*group, *replica);
+        known.marks.insert((Mark::Stale, key));
+        if lost.last.is_some() {
+            let progress = known.replicas.entry(key).or_default();
+            *progress = progress.max(*lost);
+        }
+    }
+    encode(&known)
+}
+
 fn encode(known: &Known) -> Vec<u8> {
     let marked = |mark| {
         let marked = known.marks.iter().filter(|(it, _)| *it == mark);
@@ -222,7 +254,27 @@ fn decode(note: &[u8]) -> Known {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use hikyaku_storage::{LeaderId, LogId};
+    use hikyaku_storage::{LeaderId, LogConfig, LogId, SimDisk};
+
+    #[tokio::test(crate = "seeded")]
+    async fn what_a_salvaged_replica_has_lost_is_known_here_and_reported() {
+        let leader = LeaderId { term: 3, node: 0 };
+        let lost = Progress {
+            term: 0,
+            last: Some(LogId { leader, index: 92 }),
+        };
+        let stale = ProgressByGroup::from([(7, (1, lost)), (8, (1, Progress::default()))]);
+        let disk = Arc::new(SimDisk::new(1));
+        let log = Log::open(disk, LogConfig::small(), Work::Thread).unwrap();
+        log.keep_note(&with_stale_marks(&[], &stale)).unwrap();
+
+        let remembered = RememberedReplicas::open(log.clone(), Work::Thread);
+        assert_eq!(remembered.marked_groups(Mark::Stale), [7, 8]);
+        assert_eq!(remembered.furthest(7), lost);
+        assert_eq!(remembered.own(7), Some((1, lost)));
+        assert_eq!(remembered.own(8), None);
+        log.close().await;
+    }
 
     /// The format is a promise: these are the bytes of the first version.
     #[test]

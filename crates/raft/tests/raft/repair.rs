@@ -8,7 +8,7 @@ use hikyaku_storage::{CrashKind, GroupId, LogConfig, SimDisk};
 use hikyaku_test_node::{LinkState, address};
 use tokio::time::Instant;
 
-use crate::support::{Member, Setup, add_with, disks, leader_of, open, until};
+use crate::support::{Member, Setup, add_with, disks, leader_of, until};
 
 const MESSAGES: u64 = 60;
 
@@ -182,13 +182,36 @@ async fn a_start_with_a_body_that_rotted_meanwhile_gets_it_from_the_others() {
     let member = setup.start(3, &disks[2]).await;
     let live = || member.groups[0].with_machine(|sum| sum.live().len());
     until("it has applied all", || live() == MESSAGES as usize).await;
+    until("repaired", || member.log.stats().damage.repaired > 0).await;
     assert!(member.log.damages().bodies.is_empty());
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_replica_that_needs_a_body_that_nobody_has_is_given_up() {
+async fn a_follower_never_gets_an_entry_without_its_damaged_body() {
+    let setup = setup();
+    let disks = disks();
+    let mut members = setup.found(&disks).await;
+    leader_of(&members, 0).await;
+    setup.wires.unplug(3);
+    drop(members.pop());
+    let returning_disk = Arc::new(disks[2].crash(CrashKind::ProcessDeath));
+    let leader = leader_of(&members, 0).await;
+    let group = &members[leader].groups[0];
+    for number in 0..MESSAGES {
+        add_with(group, 1, body(number)).await.expect("applied");
+    }
+    flip(&disks[leader], &body(10), 100);
+
+    let back = setup.start(3, &returning_disk).await;
+    let live = || back.groups[0].with_machine(|sum| Vec::from_iter(sum.live().iter().copied()));
+    until("it has applied all", || live().len() == MESSAGES as usize).await;
+    assert_eq!(read(&back, live()[10]).await, Some(body(10)));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_replica_starts_without_a_body_that_nobody_has() {
     let (setup, mut disks) = (setup(), disks());
-    let (mut members, _) = filled(&setup, &disks).await;
+    let (mut members, indexes) = filled(&setup, &disks).await;
     let stopped = members.pop().expect("three");
     setup.wires.unplug(3);
     drop(stopped);
@@ -196,9 +219,12 @@ async fn a_replica_that_needs_a_body_that_nobody_has_is_given_up() {
     for disk in &disks {
         flip(disk, &body(20), 100);
     }
-    let back = setup.start_empty(3, &disks[2]).await;
-    assert!(open(&back.node, 1, 3).await.is_err());
-    assert!(back.node.damaged().contains_key(&1), "it is to be replaced");
+    let back = setup.start(3, &disks[2]).await;
+    let live = || back.groups[0].with_machine(|sum| sum.live().len());
+    until("it has applied all", || live() == MESSAGES as usize).await;
+    assert_eq!(read(&back, indexes[20]).await, None);
+    assert_eq!(read(&back, indexes[21]).await, Some(body(21)));
+    assert!(back.node.damaged().is_empty());
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

@@ -6,7 +6,7 @@ use std::path::Path;
 
 /// Only these exact names are removed, so files that a user has put into the directory stay. So does `node`, which marks
 /// the directory as a volume. The stopped node may still hold `lock`, so the next one gets a new file.
-const ERASED: [&str; 10] = [
+const ERASED: [&str; 11] = [
     "catalogue.sled",
     "time-series.json",
     "time",
@@ -16,6 +16,7 @@ const ERASED: [&str; 10] = [
     "ckpt",
     "extent",
     "confirmed",
+    "lost-replicas",
     "lock",
 ];
 

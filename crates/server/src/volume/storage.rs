@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use hikyaku_cluster::{
-    CatalogueCopy, Clock, Entropy, Founding, FoundingSettings, PeerWallClock, SystemEntropy,
+    CatalogueCopy, Clock, Entropy, Founding, FoundingSettings, METADATA_GROUP, PeerWallClock,
+    SystemEntropy,
 };
-use hikyaku_raft::{Identity, Net, Peers, Process, RaftNode};
-use hikyaku_storage::{Disk, Log, LogConfig, OpenError, Work, quarantine};
+use hikyaku_raft::{Identity, Net, Peers, Process, RaftNode, salvage_as_stale};
+use hikyaku_storage::{Disk, Log, LogConfig, OpenError, Salvage, Work, restore_quarantined_log};
 use hikyaku_tasks::blocking;
 
 use super::membership::Membership;
@@ -23,6 +24,15 @@ pub(crate) struct Storage {
     pub log: Log,
     pub catalogue: Arc<dyn CatalogueCopy>,
     pub raft: Arc<RaftNode>,
+}
+
+/// Opens the log of a node.
+struct LogOpener {
+    disk: Arc<dyn Disk>,
+    config: LogConfig,
+    work: Work,
+    node: u64,
+    has_peers: bool,
 }
 
 impl Storage {
@@ -55,10 +65,14 @@ impl Storage {
         };
         let founding = Founding::open(settings, membership.clone(), Arc::new(SystemEntropy));
         let founding = Arc::new(founding.map_err(RunError::Membership)?);
-        // A node without peers cannot get lost replicas back from others.
-        let others = cluster.peers.len() > 1;
-        let (volume, storage) = (Arc::clone(&disk), config.storage.clone());
-        let log = blocking(move || open_log(&volume, &storage, work, others)).await?;
+        let opener = LogOpener {
+            disk: Arc::clone(&disk),
+            config: config.storage.clone(),
+            work,
+            node,
+            has_peers: cluster.peers.len() > 1,
+        };
+        let log = blocking(move || opener.open()).await?;
         completeness::check_membership(&membership, !log.groups().is_empty()).map_err(unusable)?;
         let (opener, settings) = (Arc::clone(platform), Arc::clone(config));
         let catalogue = blocking(move || opener.open_catalogue(&settings)).await?;
@@ -94,28 +108,30 @@ impl Storage {
     }
 }
 
-/// Opens the log. If it is damaged where votes or entries may have been lost, and other nodes have replicas (`others`), it is
-/// quarantined: this node's replicas are lost, and the cluster places new ones here.
-fn open_log(
-    disk: &Arc<dyn Disk>,
-    storage: &LogConfig,
-    work: Work,
-    others: bool,
-) -> Result<Log, RunError> {
-    let open = || Log::open(Arc::clone(disk), storage.clone(), work);
-    match open() {
-        Err(damage @ OpenError::Damaged { .. }) if others => {
-            let failed = |source| RunError::SetAside { source };
-            let names = quarantine(&**disk).map_err(failed)?;
-            tracing::error!(
-                %damage, ?names,
-                "quarantined the corrupted log; this node's replicas will be rebuilt from other nodes"
-            );
-            let log = open()?;
-            log.count_quarantined(&damage);
-            Ok(log)
+impl LogOpener {
+    /// A log that may have lost votes or entries is salvaged first, which makes its replicas stale. Blocks.
+    fn open(&self) -> Result<Log, RunError> {
+        restore_quarantined_log(&self.disk, &self.config)?;
+        let open = || Log::open(Arc::clone(&self.disk), self.config.clone(), self.work);
+        let damage = match open() {
+            Err(damage @ OpenError::Damaged { .. }) => damage,
+            opened => return Ok(opened?),
+        };
+        let failed = |source| RunError::Salvage { source };
+        let salvage = Salvage::read(Arc::clone(&self.disk), &self.config)?;
+        let replicas = salvage.replicas().map_err(failed)?;
+        let has_metadata = replicas
+            .iter()
+            .any(|replica| replica.group.0 == METADATA_GROUP && replica.state.last.is_some());
+        if !has_metadata && !self.has_peers {
+            // No recovery could succeed, so the volume stays as it is.
+            return Err(damage.into());
         }
-        opened => Ok(opened?),
+        salvage_as_stale(salvage, self.node).map_err(failed)?;
+        tracing::error!(%damage, "salvaged the corrupted log; this node's replicas are stale and do not vote");
+        let log = open()?;
+        log.count_salvaged(&damage);
+        Ok(log)
     }
 }
 
@@ -125,19 +141,24 @@ mod tests {
     use hikyaku_storage::SimDisk;
 
     #[tokio::test(crate = "seeded")]
-    async fn damage_that_set_a_log_aside_is_counted() {
+    async fn a_log_without_metadata_is_salvaged_only_with_peers_and_its_damage_is_counted() {
         let disk = SimDisk::new(1);
-        let storage = LogConfig::small();
-        let shared: Arc<dyn Disk> = Arc::new(disk.clone());
-        let log = open_log(&shared, &storage, Work::Thread, true).unwrap();
+        let opener = |has_peers| LogOpener {
+            disk: Arc::new(disk.clone()),
+            config: LogConfig::small(),
+            work: Work::Thread,
+            node: 1,
+            has_peers,
+        };
+        let log = opener(true).open().unwrap();
         assert_eq!(log.stats().damage.total(), 0);
         log.close().await;
         let newest = disk.files().into_iter().filter(|it| it.ends_with(".seg"));
         let newest = newest.max().unwrap();
         // In the head of its first batch, which was durable.
         disk.flip_bit(&newest, 520, 0);
-        assert!(open_log(&shared, &storage, Work::Thread, false).is_err());
-        let log = open_log(&shared, &storage, Work::Thread, true).unwrap();
+        assert!(opener(false).open().is_err());
+        let log = opener(true).open().unwrap();
         assert_eq!(log.stats().damage.costly(), 1);
         log.close().await;
     }

@@ -210,8 +210,8 @@ impl DamageLedger {
         }
     }
 
-    /// The log that was here before could not be opened, and is in quarantine. The metadata know what it cost.
-    pub(crate) fn quarantined(&self, segment: u64, offset: u64, what: &str) {
+    /// The log did not open, and was salvaged.
+    pub(crate) fn salvaged(&self, segment: u64, offset: u64, what: &str) {
         let place = Place::Segment(segment, offset);
         self.record(&mut self.lock(), Grade::Log, place, what);
     }

@@ -64,6 +64,23 @@ impl Scrubber {
     }
 }
 
+/// Checks what a group needs of the newest sealed hot segment that has entries of it.
+pub(crate) fn check_newest_segment(shared: &Shared, group: GroupId) -> io::Result<()> {
+    let newest = {
+        let state = shared.state();
+        let mut sealed = state.sealed.values();
+        let found =
+            sealed.rfind(|segment| segment.heat == Heat::Hot && segment.spans.contains_key(&group));
+        found.cloned()
+    };
+    if let Some(segment) = newest {
+        let section = shared.section(&segment, group)?;
+        let entries = section.and_then(|section| section.all());
+        check(shared, group, &entries.unwrap_or_default());
+    }
+    Ok(())
+}
+
 fn segment_from(shared: &Shared, epoch: u64) -> Option<Arc<Segment>> {
     let state = shared.state();
     let mut segments = state.sealed.range(epoch..);

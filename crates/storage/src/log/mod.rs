@@ -19,13 +19,13 @@ use crate::disk::space::DiskSpace;
 use crate::disk::watchdog::DiskWatchdog;
 use crate::error::{CheckpointError, ClaimError, OpenError, ReadError};
 use crate::integrity::damage::{Damages, Grade, Place};
-use crate::integrity::quarantine::{acknowledge_loss, is_quarantined};
-use crate::integrity::repair;
+use crate::integrity::{loss_marker, quarantine, repair, scrub};
 use crate::log::engine::Engine;
 use crate::log::shared::{Shared, lock};
 use crate::log::state::{Change, Group};
 use crate::log::workers::Workers;
 use crate::note;
+use crate::read::reader::DamagedBodies;
 use crate::recovery::{Recovered, recover};
 use crate::segment::record::{RECORD_HEADER, TABLE_LINE};
 use crate::stats::LogStats;
@@ -60,7 +60,9 @@ impl Log {
             findings,
         } = recover(disk, &config)?;
         files.fill_reserve(config.reserve_segments)?;
-        let shared = Shared::new(files, extent, config, work, state, findings);
+        let mut shared = Shared::new(files, extent, config, work, state, findings);
+        shared.has_loss_marker = loss_marker::is_set(shared.disk())?.into();
+        shared.quarantined_files = quarantine::list(shared.disk())?;
         let engine = Arc::new(Engine::new(shared, writer));
         let workers = Arc::new(Workers::start(engine.clone())?);
         Ok(Log { workers, engine })
@@ -154,8 +156,8 @@ impl Log {
         self.engine.shared.damage.watch()
     }
 
-    /// Counts the damage for which the log that was here before is in quarantine.
-    pub fn count_quarantined(&self, damage: &OpenError) {
+    /// Counts the damage for which this log was salvaged.
+    pub fn count_salvaged(&self, damage: &OpenError) {
         if let OpenError::Damaged {
             segment,
             offset,
@@ -163,22 +165,31 @@ impl Log {
             ..
         } = damage
         {
-            self.engine
-                .shared
-                .damage
-                .quarantined(*segment, *offset, what);
+            self.engine.shared.damage.salvaged(*segment, *offset, what);
         }
     }
 
-    /// Whether the records that were here before this log are in quarantine, and the cluster may not know
-    /// of it yet (`acknowledge_loss`).
-    pub fn lost_its_records(&self) -> io::Result<bool> {
-        is_quarantined(self.engine.shared.disk())
+    /// Whether the log was salvaged, and may have lost acknowledged records. It stays true until `acknowledge_loss`.
+    pub fn lost_its_records(&self) -> bool {
+        self.engine.shared.has_loss_marker.load(Ordering::Acquire)
     }
 
-    /// The cluster knows of all replicas whose records are in quarantine. Durable on return.
+    /// Records that no replica is affected by the loss any longer. Durable on return.
     pub fn acknowledge_loss(&self) -> io::Result<()> {
-        acknowledge_loss(self.engine.shared.disk())
+        let shared = &self.engine.shared;
+        loss_marker::clear(shared.disk())?;
+        shared.has_loss_marker.store(false, Ordering::Release);
+        Ok(())
+    }
+
+    /// The damaged files and directories that were beside the log when it was opened.
+    pub fn quarantined_files(&self) -> &[String] {
+        &self.engine.shared.quarantined_files
+    }
+
+    /// Deletes the quarantined files. Blocks.
+    pub fn delete_quarantined_files(&self) -> io::Result<()> {
+        quarantine::delete(self.engine.shared.disk())
     }
 
     /// The note that was kept beside the log last, if there is a whole one. Blocks.
@@ -309,7 +320,24 @@ impl GroupLog {
         range: Range<u64>,
         max_bytes: usize,
     ) -> Result<Vec<Entry>, ReadError> {
-        self.shared().read_entries(self.id, range, max_bytes)
+        self.shared()
+            .read_entries(self.id, range, max_bytes, DamagedBodies::Fail)
+    }
+
+    /// Like `read_entries`, but a damaged body is recorded as damage and returned empty. A state machine reads no bodies,
+    /// so it can apply these entries. They must never be sent to another replica.
+    pub fn read_entries_to_apply(
+        &self,
+        range: Range<u64>,
+        max_bytes: usize,
+    ) -> Result<Vec<Entry>, ReadError> {
+        self.shared()
+            .read_entries(self.id, range, max_bytes, DamagedBodies::LeaveEmpty)
+    }
+
+    /// See [`Log::lost_its_records`].
+    pub fn is_in_salvaged_log(&self) -> bool {
+        self.log.lost_its_records()
     }
 
     /// Whether a read of the whole range would be answered from memory.
@@ -348,8 +376,28 @@ impl GroupLog {
         repair::repair_bodies(&self.log.engine, self.id, self.incarnation, bodies)
     }
 
-    /// Takes bodies off the list of damage: they are needed no longer.
+    /// Records the damage in the group's newest sealed segment. That is the salvaged one while the replica is stale, and
+    /// the scrub reaches it last. Blocks.
+    pub fn check_newest_segment(&self) -> io::Result<()> {
+        scrub::check_newest_segment(self.shared(), self.id)
+    }
+
+    /// The bodies that are known to be damaged, and those that the newest checkpoint names and no segment holds. Blocks.
+    pub fn find_damaged_bodies(&self) -> Vec<BodyName> {
+        self.shared().check_presence(&[self.id]);
+        let bodies = self.shared().damage.open().bodies.remove(&self.id);
+        bodies.into_iter().flatten().collect()
+    }
+
+    /// Takes bodies off the list of damage: no replica has them. The group is among `wanted_checkpoints` until their
+    /// entries are purged.
     pub fn forget_damage(&self, names: &[BodyName]) {
+        let highest = names.iter().map(|(entry, _)| entry.index).max();
+        if let Some(group) = self.shared().state().groups.get_mut(&self.id)
+            && highest >= Some(group.markers.first_index())
+        {
+            group.unrepairable = group.unrepairable.max(highest);
+        }
         self.shared().damage.resolved(self.id, names, false);
     }
 

@@ -33,6 +33,10 @@ pub(crate) struct Shared {
     pub(crate) work: Work,
     pub(crate) counters: Counters,
     pub(crate) damage: DamageLedger,
+    /// Whether the volume has the file of `integrity::loss_marker`.
+    pub(crate) has_loss_marker: AtomicBool,
+    /// What was in quarantine when the log was opened.
+    pub(crate) quarantined_files: Vec<String>,
     /// Whether a check found bodies missing, by group and incarnation. Held during a check, and taken before `state`.
     pub(crate) missing_bodies: Mutex<BTreeMap<(GroupId, u64), bool>>,
     pub(crate) sections: SectionCache,
@@ -85,6 +89,8 @@ impl Shared {
             work,
             counters: Counters::default(),
             damage,
+            has_loss_marker: AtomicBool::new(false),
+            quarantined_files: Vec::new(),
             missing_bodies: Mutex::default(),
             writer_signal: Arc::default(),
             reclaim_signal: Signal::default(),

@@ -64,6 +64,8 @@ pub(crate) struct Group {
     pub(crate) pins: BTreeMap<u64, (LogId, usize)>,
     /// Installs under way: their bodies are named by no checkpoint yet.
     pub(crate) installs: usize,
+    /// The highest unpurged index with a body that no replica has. That entry can be neither replicated nor compacted.
+    pub(crate) unrepairable: Option<u64>,
 }
 
 impl Group {
@@ -118,6 +120,19 @@ pub(crate) struct State {
 }
 
 impl State {
+    /// Forgets the unrepairable entries that are no longer needed. Returns whether there were any.
+    pub(crate) fn take_purged_unrepairable(&mut self) -> bool {
+        let mut has_taken = false;
+        for group in self.groups.values_mut() {
+            let floor = group.floor().map(|(index, _)| index);
+            has_taken |= group
+                .unrepairable
+                .take_if(|index| Some(*index) <= floor)
+                .is_some();
+        }
+        has_taken
+    }
+
     /// What the log takes on the disk without its spares.
     pub(crate) fn log_bytes(&self) -> u64 {
         let sealed = self.sealed.values().map(|segment| segment.bytes);

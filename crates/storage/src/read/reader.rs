@@ -17,6 +17,13 @@ use bytes::Bytes;
 use std::io;
 use std::ops::Range;
 
+/// What a read of entries does about a damaged body, besides recording the damage.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum DamagedBodies {
+    Fail,
+    LeaveEmpty,
+}
+
 impl Shared {
     /// Entries from `range` on, at least one if there is one, then as many as fit `max_bytes`.
     pub(crate) fn read_entries(
@@ -24,6 +31,7 @@ impl Shared {
         group: GroupId,
         range: Range<u64>,
         max_bytes: usize,
+        damaged_bodies: DamagedBodies,
     ) -> Result<Vec<Entry>, ReadError> {
         let mut entries: Vec<Entry> = Vec::new();
         let mut bytes = 0;
@@ -35,7 +43,15 @@ impl Shared {
             range.start.max(known.markers.first_index())
         };
         while index < range.end {
-            let Some(entry) = self.read_entry(group, index)? else {
+            let entry = match self.read_entry(group, index) {
+                Err(ReadError::Bodies { entry, .. })
+                    if damaged_bodies == DamagedBodies::LeaveEmpty =>
+                {
+                    self.load_without_damaged_bodies(group, entry)?
+                }
+                read => read?,
+            };
+            let Some(entry) = entry else {
                 break;
             };
             bytes += entry.payload_bytes();
@@ -93,6 +109,22 @@ impl Shared {
             ReadError::Gone { .. } | ReadError::Io(_) => {}
         }
         Err(error)
+    }
+
+    /// An entry in which each damaged body is empty.
+    fn load_without_damaged_bodies(
+        &self,
+        group: GroupId,
+        id: LogId,
+    ) -> Result<Option<Entry>, ReadError> {
+        for copy in self.copies(group, id)?.iter().filter(|copy| copy.at.whole) {
+            if let Some((head, bodies)) = read_parts(copy, group)? {
+                let bodies = bodies.into_iter().map(Option::unwrap_or_default).collect();
+                return Ok(Some(Entry { id, head, bodies }));
+            }
+        }
+        // The entry was purged meanwhile, or its head is damaged now too.
+        self.load_entry(group, id)
     }
 
     /// Puts an entry together from its copies; what is wrong with it, and where, if that fails.

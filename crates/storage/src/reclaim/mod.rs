@@ -107,6 +107,9 @@ impl Reclaimer {
     /// tag for what is copied of them. All are of one moment: a floor says nothing about segments
     /// that were sealed after it was taken, nor about a replica that was opened after it.
     fn renew_estimates(&mut self, shared: &Shared) -> (Tag, Vec<Arc<Segment>>) {
+        if shared.state().take_purged_unrepairable() {
+            self.unmovable.clear();
+        }
         let (tag, floors, segments) = {
             let state = shared.state();
             let floors: BTreeMap<GroupId, Floor> = state
@@ -356,7 +359,8 @@ impl Reclaimer {
         }
     }
 
-    /// When more than the budget is unpurged, names the groups that hold the oldest of it.
+    /// When more than the budget is unpurged, names the groups that hold the oldest of it. Also names those with an
+    /// unpurged entry that cannot be repaired.
     fn ask_for_checkpoints(&self, shared: &Shared) {
         let state = shared.state();
         let purged = |group: &GroupId| {
@@ -372,10 +376,12 @@ impl Reclaimer {
                 oldest_first.push((*group, bytes));
             }
         }
+        let groups = state.groups.iter();
+        let unrepairable = groups.filter(|(id, group)| group.unrepairable > purged(id).flatten());
+        let mut wanted: BTreeSet<GroupId> = unrepairable.map(|(id, _)| *id).collect();
         drop(state);
         shared.unpurged_bytes.store(total, Ordering::Relaxed);
         let mut excess = total.saturating_sub(shared.purge_budget());
-        let mut wanted = BTreeSet::new();
         for (group, bytes) in oldest_first {
             if excess == 0 {
                 break;

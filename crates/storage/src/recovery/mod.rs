@@ -7,6 +7,7 @@
 //! the page cache only (the process died, not the machine), so it is copied into a fresh segment and
 //! synced before any group opens: nothing may be confirmed that a later power cut could take.
 
+pub(crate) mod salvage;
 mod sealed;
 
 use crate::checkpoint::{self, KEPT_CHECKPOINTS};
@@ -19,6 +20,7 @@ use crate::log::state::{Active, Group, State};
 use crate::log::writer::Writer;
 use crate::read::read_ahead_cache::ReadAheadCache;
 use crate::read::tail_cache::TailCache;
+use crate::segment::FIRST_BATCH;
 use crate::segment::files::{Files, Purpose};
 use crate::segment::footer::Sections;
 use crate::segment::hot::{Started, sealed_segment, start_segment};
@@ -26,7 +28,6 @@ use crate::segment::markers::Persisted;
 use crate::segment::record::{Kind, Tag};
 use crate::segment::scan::{self, Batches, FoundRecord};
 use crate::segment::write_batch::BatchHeader;
-use crate::segment::{FIRST_BATCH, LOG_DIR};
 use crate::types::{Entry, GroupId, LogId};
 use bytes::Bytes;
 use sealed::{Recovery, SegmentFile, damaged};
@@ -47,20 +48,11 @@ pub(crate) struct Recovered {
 
 /// Opens the log on a disk, or founds one on an empty disk.
 pub(crate) fn recover(disk: Arc<dyn Disk>, config: &LogConfig) -> Result<Recovered, OpenError> {
-    let files = Files::new(disk.clone(), config);
-    for dir in [LOG_DIR, checkpoint::CHECKPOINT_DIR] {
-        disk.create_dir(dir)?;
-    }
-    disk.sync_dir("")?;
-    // Names that the last process left in the page cache must be durable before anything relies on them.
-    disk.sync_dir(LOG_DIR)?;
-    let mut recovery = Recovery {
-        disk,
-        files,
-        findings: Vec::new(),
-        footers: BTreeSet::new(),
-    };
+    let mut recovery = Recovery::begin(disk, config)?;
     let mut found = recovery.open_segments()?;
+    if let Some((_, damage)) = found.unusable.pop() {
+        return Err(damage);
+    }
     let newest = found.pop_newest_hot();
     let synced_end = synced_end(Extent::read(&*recovery.disk)?, newest.as_ref())?;
     let mut sealed = recovery.load_sealed(&found, newest.as_ref())?;

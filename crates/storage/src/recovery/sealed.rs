@@ -3,13 +3,16 @@
 //! Sealed segments are not read, only the headers of their footers; one whose footer is lost is read
 //! whole and gets a new one.
 
+use crate::checkpoint::CHECKPOINT_DIR;
+use crate::config::LogConfig;
 use crate::disk::{Disk, DiskFile, read_exact_at, read_up_to, write_at};
 use crate::error::OpenError;
 use crate::integrity::damage::{Finding, Place};
 use crate::segment::files::{Files, Spare};
 use crate::segment::footer::Footer;
+use crate::segment::record::Tag;
 use crate::segment::scan;
-use crate::segment::write_batch::SECTOR;
+use crate::segment::write_batch::{BatchHeader, SECTOR};
 use crate::segment::{
     FIRST_BATCH, HeaderError, Heat, LOG_DIR, Named, Segment, SegmentHeader, VERSION, footer_path,
     parse_name, segment_path, spare_path,
@@ -37,21 +40,41 @@ pub(super) struct SegmentFile {
 }
 
 #[derive(Default)]
-pub(super) struct SegmentFiles(BTreeMap<u64, SegmentFile>);
+pub(super) struct SegmentFiles {
+    pub(super) usable: BTreeMap<u64, SegmentFile>,
+    /// The paths of the files that are not recognisable as their segment, and why.
+    pub(super) unusable: Vec<(String, OpenError)>,
+}
 
 impl SegmentFiles {
     pub(super) fn pop_newest_hot(&mut self) -> Option<SegmentFile> {
         let hot = self
-            .0
+            .usable
             .iter()
             .rev()
             .find(|(_, segment)| segment.heat == Heat::Hot);
         let epoch = *hot?.0;
-        self.0.remove(&epoch)
+        self.usable.remove(&epoch)
     }
 }
 
 impl Recovery {
+    /// Creates the directories of a log, unless they exist.
+    pub(super) fn begin(disk: Arc<dyn Disk>, config: &LogConfig) -> io::Result<Recovery> {
+        for dir in [LOG_DIR, CHECKPOINT_DIR] {
+            disk.create_dir(dir)?;
+        }
+        disk.sync_dir("")?;
+        // Names that the last process left in the page cache must be durable before anything relies on them.
+        disk.sync_dir(LOG_DIR)?;
+        Ok(Recovery {
+            files: Files::new(disk.clone(), config),
+            disk,
+            findings: Vec::new(),
+            footers: BTreeSet::new(),
+        })
+    }
+
     /// Opens all segment files, fills the pool of spares, removes what belongs to nothing.
     pub(super) fn open_segments(&mut self) -> Result<SegmentFiles, OpenError> {
         let mut segments = SegmentFiles::default();
@@ -59,7 +82,15 @@ impl Recovery {
         for name in self.disk.list(LOG_DIR)? {
             match parse_name(&name) {
                 Named::Segment(epoch, heat) => {
-                    segments.0.insert(epoch, self.open_segment(epoch, heat)?);
+                    match self.open_segment(epoch, heat) {
+                        Ok(segment) => {
+                            segments.usable.insert(epoch, segment);
+                        }
+                        Err(damage @ OpenError::Damaged { .. }) => {
+                            segments.unusable.push((segment_path(epoch, heat), damage));
+                        }
+                        Err(error) => return Err(error),
+                    }
                     self.files.saw_epoch(epoch);
                 }
                 Named::Footer(epoch) => {
@@ -73,7 +104,7 @@ impl Recovery {
         for epoch in footers
             .iter()
             .copied()
-            .filter(|epoch| !segments.0.contains_key(epoch))
+            .filter(|epoch| !segments.usable.contains_key(epoch))
         {
             self.disk.remove(&footer_path(epoch))?;
         }
@@ -95,7 +126,7 @@ impl Recovery {
                     vec![],
                 ));
             }
-            Err(HeaderError::Damaged) => self.header_from_footer(epoch, &*file)?,
+            Err(HeaderError::Damaged) => self.rewrite_header(epoch, &*file)?,
             Err(HeaderError::Version(version)) => {
                 let known = VERSION;
                 return Err(OpenError::Version {
@@ -108,8 +139,8 @@ impl Recovery {
         Ok(SegmentFile { heat, header, file })
     }
 
-    /// Makes a sealed segment's header anew from its footer, which has the same fields.
-    fn header_from_footer(
+    /// Rewrites a segment's header from its footer or from one of its batches, which have the same tag.
+    fn rewrite_header(
         &mut self,
         epoch: u64,
         file: &dyn DiskFile,
@@ -117,13 +148,14 @@ impl Recovery {
         let footer = self
             .read_footer(epoch)?
             .filter(|footer| footer.tag.epoch == epoch);
-        let footer =
-            footer.ok_or_else(|| damaged(epoch, 0, "the segment header is corrupted", vec![]))?;
+        let tag = match footer {
+            Some(footer) => Some(footer.tag),
+            None => tag_of_batches(epoch, file)?,
+        };
         let header = SegmentHeader {
-            tag: footer.tag,
+            tag: tag.ok_or_else(|| damaged(epoch, 0, "the segment header is corrupted", vec![]))?,
             previous: None,
         };
-        // With a damaged footer as well, the content of the segment would be unknown.
         write_at(file, &header.encode(), 0)?;
         file.sync_data()?;
         let place = Place::Segment(epoch, 0);
@@ -155,13 +187,13 @@ impl Recovery {
     ) -> Result<BTreeMap<u64, Arc<Segment>>, OpenError> {
         // Every hot segment's header says where the one before it ends.
         let ends: BTreeMap<u64, u64> = found
-            .0
+            .usable
             .values()
             .chain(newest)
             .filter_map(|segment| segment.header.previous)
             .collect();
         let mut sealed = BTreeMap::new();
-        for (epoch, segment) in &found.0 {
+        for (epoch, segment) in &found.usable {
             let end = ends.get(epoch).copied();
             let loaded = match self.load_footer(segment, end)? {
                 Some(footer) => {
@@ -186,7 +218,11 @@ impl Recovery {
     }
 
     /// The footer of a segment; none if it is missing, damaged or of another incarnation of the file.
-    fn load_footer(&self, segment: &SegmentFile, end: Option<u64>) -> io::Result<Option<Footer>> {
+    pub(super) fn load_footer(
+        &self,
+        segment: &SegmentFile,
+        end: Option<u64>,
+    ) -> io::Result<Option<Footer>> {
         let tag = segment.header.tag;
         let footer = self.read_footer(tag.epoch)?;
         Ok(footer.filter(|footer| footer.tag == tag && end.is_none_or(|end| end == footer.end)))
@@ -260,6 +296,13 @@ impl Recovery {
         }
         Ok(())
     }
+}
+
+/// The tag in the first intact batch header of a segment.
+fn tag_of_batches(epoch: u64, file: &dyn DiskFile) -> io::Result<Option<Tag>> {
+    let bytes = read_exact_at(file, file.len()? as usize, 0)?;
+    let mut sectors = (0..).zip(bytes.chunks(SECTOR as usize));
+    Ok(sectors.find_map(|(number, sector)| BatchHeader::tag_at(sector, epoch, number * SECTOR)))
 }
 
 /// Logs damage that keeps the log from opening, and gives the error that says so.

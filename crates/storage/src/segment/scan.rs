@@ -167,7 +167,7 @@ pub(crate) fn content(bytes: &Bytes, tag: Tag, from: u64, end: Option<u64>) -> C
 }
 
 impl Content {
-    fn add(&mut self, record: &FoundRecord<'_>) {
+    pub(crate) fn add(&mut self, record: &FoundRecord<'_>) {
         if record.view.kind == Kind::Replaces {
             self.replaces = replaced_epochs(&record.view);
         }

@@ -24,6 +24,8 @@ pub(crate) const PAGE: u64 = 4096;
 pub(crate) const BATCH_HEADER: usize = 64;
 
 const BATCH_MAGIC: u32 = 0x524b_5948;
+/// Where the salt is in the header.
+const SALT_OFFSET: usize = 16;
 /// Shorter bodies are copied into the batch's buffer; a slice of their own would cost more.
 const COPY_BELOW: usize = 512;
 /// Room for a usual batch, so that its buffer does not have to grow.
@@ -67,6 +69,13 @@ impl BatchHeader {
         let crc = crc32c::crc32c(&bytes[8..]);
         bytes[4..8].copy_from_slice(&crc.to_le_bytes());
         bytes
+    }
+
+    /// The tag of the batch that starts at `offset`, if that is an intact batch of this epoch.
+    pub(crate) fn tag_at(bytes: &[u8], epoch: u64, offset: u64) -> Option<Tag> {
+        let salt = Reader::new(bytes.get(SALT_OFFSET..)?).u64()?;
+        let tag = Tag { epoch, salt };
+        BatchHeader::parse(bytes, tag, offset).map(|_| tag)
     }
 
     /// Parses the header of the batch that starts at `offset`.

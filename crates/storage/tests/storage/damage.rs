@@ -2,8 +2,7 @@
 
 use crate::common::{GROUP, OTHER, Sim, body, checkpoint, entry, id};
 use hikyaku_storage::{
-    CheckpointError, CrashKind, Disk, Fault, Grade, LogConfig, Operation, ReadError, SimDisk,
-    acknowledge_loss, is_quarantined, quarantine,
+    CheckpointError, CrashKind, Fault, Grade, LogConfig, Operation, ReadError, SimDisk,
 };
 use std::io;
 
@@ -354,33 +353,6 @@ fn a_sector_that_cannot_be_read_is_as_good_as_a_wrong_one_for_a_body() {
     assert!(matches!(read, Err(ReadError::Io(_))), "{read:?}");
     assert!(!sim.group().is_lost(), "it may pass");
     assert_eq!(sim.entries(GROUP).len(), 100);
-}
-
-#[test]
-fn a_log_that_was_set_aside_says_so_until_the_cluster_knows() {
-    let disk = filled().close();
-    assert!(!is_quarantined(&disk).unwrap());
-    let before = disk.mutations();
-    quarantine(&disk).unwrap();
-    assert!(is_quarantined(&disk).unwrap());
-    for cut in before + 1..=disk.mutations() {
-        let disk = filled().close();
-        disk.cut_power_at(cut);
-        let done = quarantine(&disk).is_ok();
-        let disk = disk.crash(CrashKind::PowerCut);
-        let renamed = disk
-            .list("")
-            .unwrap()
-            .iter()
-            .any(|it| it.contains("damaged"));
-        assert!(
-            !renamed || is_quarantined(&disk).unwrap(),
-            "cut at {cut}, {done}"
-        );
-    }
-    acknowledge_loss(&disk).unwrap();
-    acknowledge_loss(&disk).unwrap();
-    assert!(!is_quarantined(&disk.crash(CrashKind::PowerCut)).unwrap());
 }
 
 #[test]

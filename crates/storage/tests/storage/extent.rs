@@ -143,7 +143,9 @@ fn the_extent_survives_a_power_cut_after_one_reclaim_interval() {
 fn the_extent_of_a_log_that_an_earlier_release_has_quarantined_is_ignored() {
     let disk = filled().0.close();
     let extent = disk.content("extent").unwrap();
-    hikyaku_storage::quarantine(&disk).unwrap();
+    for name in ["log", "ckpt", "extent"] {
+        disk.rename(name, &format!("{name}.damaged-1")).unwrap();
+    }
     let disk = Sim::open(disk, LogConfig::small()).close();
     disk.replace("extent", &extent);
     assert!(Sim::try_open(disk, LogConfig::small()).is_ok());

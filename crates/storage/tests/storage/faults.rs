@@ -278,12 +278,12 @@ fn damage_below_a_mark_in_the_newest_segment_refuses_to_open() {
         match Sim::try_open(disk, config()) {
             Err(OpenError::Damaged { groups, .. }) => {
                 // All but the damaged batch itself can still be read.
-                assert!(offset < 512 || groups.contains(&GROUP), "flip at {offset}");
+                assert!(groups.contains(&GROUP), "flip at {offset}");
                 refused += 1;
             }
             Err(OpenError::Version { .. }) => refused += 1,
             Err(error) => panic!("flip at {offset}: {error}"),
-            Ok(sim) if sim.log.stats().damage.total() > 0 => {
+            Ok(sim) if sim.log.stats().damage.costly() > 0 => {
                 // Only a body: everything else is there, and the body is not served.
                 bodies += 1;
                 let last = sim.group().state().last;
@@ -291,7 +291,7 @@ fn damage_below_a_mark_in_the_newest_segment_refuses_to_open() {
                 let lost = (0..10).filter(|i| sim.group().read_body(id(1, *i), 0).is_err());
                 assert_eq!(lost.count(), 1);
             }
-            // A flip in the zeros between batches.
+            // A flip in the header, which is rewritten, or in the zeros between batches.
             Ok(sim) => assert_eq!(sim.entries(GROUP).len(), 10),
         }
     }
@@ -299,46 +299,6 @@ fn damage_below_a_mark_in_the_newest_segment_refuses_to_open() {
         refused > 20 && bodies > 20,
         "{refused} refused, {bodies} bodies"
     );
-}
-
-#[test]
-fn a_damaged_log_is_set_aside_whole_and_the_next_one_is_empty() {
-    let damaged = || {
-        let sim = filled();
-        sim.group()
-            .write_checkpoint(checkpoint(id(1, 9), &[]))
-            .unwrap();
-        let disk = sim.close();
-        let newest = hot_segments(&disk).pop().unwrap();
-        disk.flip_bit(&newest, 520, 0);
-        assert!(Sim::try_open(disk.clone(), config()).is_err());
-        disk
-    };
-    let disk = damaged();
-    let before = disk.mutations();
-    let names = hikyaku_storage::quarantine(&disk).unwrap();
-    let after = disk.mutations();
-    assert_eq!(names, ["log.damaged-1", "ckpt.damaged-1"]);
-    assert!(
-        disk.files()
-            .iter()
-            .all(|path| path.contains("damaged") || path == "lost-replicas"),
-        "nothing is deleted"
-    );
-    assert!(Sim::open(disk, config()).log.groups().is_empty());
-    for cut in before + 1..=after {
-        let disk = damaged();
-        disk.cut_power_at(cut);
-        assert!(hikyaku_storage::quarantine(&disk).is_err());
-        // It refuses to open until the work is done, or it is done.
-        let disk = disk.crash(CrashKind::PowerCut);
-        if let Ok(sim) = Sim::try_open(disk.clone(), config()) {
-            assert!(sim.log.groups().is_empty());
-        } else {
-            hikyaku_storage::quarantine(&disk).unwrap();
-            assert!(Sim::open(disk, config()).log.groups().is_empty());
-        }
-    }
 }
 
 #[test]

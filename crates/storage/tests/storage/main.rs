@@ -15,4 +15,5 @@ mod freeing;
 mod full_disk;
 mod growth;
 mod replicas;
+mod salvage;
 mod small_volumes;

@@ -12,7 +12,7 @@ use std::time::{Duration, UNIX_EPOCH};
 #[derive(Debug, Args)]
 pub struct Recover {
     /// A permanently lost node: its id, a prefix of its id, or its address. Repeat the flag for each lost node. Omit it
-    /// if all nodes are running but Raft groups have no quorum after a restore from backup.
+    /// if all nodes are running but Raft groups have no quorum after damage to their logs or a restore from disk images.
     #[arg(long, value_name = "NODE")]
     lost: Vec<String>,
 
@@ -66,7 +66,7 @@ fn effect(planned: &[wire::RecoveredGroup]) -> String {
     let mut effect = match groups {
         0 => "every group has a quorum without the lost nodes".to_owned(),
         _ => format!(
-            "{groups} groups will be recovered from one replica each; data stored only on the lost nodes will be lost"
+            "{groups} groups will be recovered from one replica each; data that those replicas lack will be lost"
         ),
     };
     if empty > 0 {
