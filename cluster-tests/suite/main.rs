@@ -29,6 +29,7 @@ mod tenants;
 mod time_series;
 mod topic_diagnosis;
 mod traces;
+mod unreadable_messages;
 mod usage;
 mod version;
 mod volume;

@@ -518,6 +518,12 @@ pub struct PeekedMessage {
     /// the client that last held it before that move; empty: none, or unknown
     #[prost(string, tag = "18")]
     pub last_consumer: ::prost::alloc::string::String,
+    /// replaces the message id if the body cannot be read
+    #[prost(string, optional, tag = "19")]
+    pub unreadable_id: ::core::option::Option<::prost::alloc::string::String>,
+    /// the message group of such a message
+    #[prost(string, optional, tag = "20")]
+    pub unreadable_group: ::core::option::Option<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct BlockedGroup {
@@ -1409,6 +1415,8 @@ pub enum PeekFilter {
     InFlight = 1,
     /// the oldest message of each blocked group
     BlockedGroups = 2,
+    /// the first item of each outbox for the queue
+    OutboxHeads = 3,
 }
 impl PeekFilter {
     /// String value of the enum field names used in the ProtoBuf definition.
@@ -1420,6 +1428,7 @@ impl PeekFilter {
             Self::Unspecified => "PEEK_FILTER_UNSPECIFIED",
             Self::InFlight => "PEEK_FILTER_IN_FLIGHT",
             Self::BlockedGroups => "PEEK_FILTER_BLOCKED_GROUPS",
+            Self::OutboxHeads => "PEEK_FILTER_OUTBOX_HEADS",
         }
     }
     /// Creates an enum from field names used in the ProtoBuf definition.
@@ -1428,6 +1437,7 @@ impl PeekFilter {
             "PEEK_FILTER_UNSPECIFIED" => Some(Self::Unspecified),
             "PEEK_FILTER_IN_FLIGHT" => Some(Self::InFlight),
             "PEEK_FILTER_BLOCKED_GROUPS" => Some(Self::BlockedGroups),
+            "PEEK_FILTER_OUTBOX_HEADS" => Some(Self::OutboxHeads),
             _ => None,
         }
     }

@@ -146,6 +146,14 @@ const RUNBOOKS = [
     ],
   },
   {
+    signs: ["message_unreadable"],
+    manual: "recovery.md#unreadable-messages",
+    steps: [
+      "Start any nodes that are down, because one may have an intact copy.",
+      "Otherwise run `hikyaku message delete QUEUE ID --tenant TENANT` with the named id. The message's FIFO group then continues.",
+    ],
+  },
+  {
     signs: ["issuer_keys_unknown"],
     manual: "web-identity.md#issuers-keys",
     steps: [

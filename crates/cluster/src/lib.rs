@@ -88,6 +88,7 @@ pub use node::log_time_notes::{TimeNote, TimeNotes};
 pub use node::{Node, NodeParts, NodeSettings, StartError};
 pub use partition::{
     LargestGroups, PartitionHandle, PartitionLimits, PeekedMessage, StorageCharge,
+    UnreadableMessage,
 };
 pub use ports::{ApplyObserver, Clock, Entropy, PeerWallClock, SystemClock, SystemEntropy};
 pub use recovery::report::{RecordName, Rollback};

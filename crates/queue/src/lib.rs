@@ -73,6 +73,7 @@ pub use outbox::statistics::{DeliveryCounts, StatisticsPage, SubscriptionStatus}
 pub use outbox::{Item, Outboxes};
 pub use partition::Partition;
 pub use partition::clock_steps::STEP_MS_MAX;
+pub use partition::unreadable::BodyUse;
 pub use replay::{ReplayItem, ReplayOrder, ReplayPage, ReplayProgress, ReplayState, ReplayStep};
 pub use reply::{
     ChangeVisibilityError, DeadLetterMove, DeleteError, Deletion, Delivery, Effects, ExpiryReason,

@@ -37,6 +37,7 @@ pub use blocking::DropInBackground;
 pub use config::RaftConfig;
 pub use group::only_voter::FIRST_RECOVERED_INDEX;
 pub use group::open::{DropGroupError, GroupSpec, OpenGroupError};
+pub use group::unreadable::UnreadableBodies;
 pub use group::{
     Applied, Barrier, BodiesRead, Group, Leadership, ProposeError, SHARED_BODY_BYTES, Submitted,
 };

@@ -226,6 +226,7 @@ mod tests {
             body: Bytes::new(),
             expires_in_ms: None,
             is_expired: false,
+            unreadable: None,
         }
     }
 

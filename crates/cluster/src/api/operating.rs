@@ -8,7 +8,7 @@ use hikyaku_metadata::{
     AcceptTransfers, Feature, FormatLevel, PauseQueue, PauseQueueError, QueueRecord,
 };
 use hikyaku_queue::{
-    ChangeVisibilityError, ChosenMessage, Name, Operation, PartitionId, QueueId,
+    ChangeVisibilityError, ChosenMessage, Name, Operation, PartitionId, Place, QueueId,
     Reply as PartitionReply,
 };
 use tokio::time::Instant;
@@ -71,6 +71,21 @@ impl Node {
         let request = self.request(queue, partition, Operation::Remove { messages });
         match self.router().call(&request).await?.reply {
             PartitionReply::Removed(removed) => Ok(removed),
+            reply => Err(super::messages::unexpected(&reply).into()),
+        }
+    }
+
+    /// Removes the first item of one of a partition's outboxes for a queue. A look at those items gives its place.
+    pub async fn remove_outbox_head(
+        &self,
+        queue: &QueueRecord,
+        partition: PartitionId,
+        place: Place,
+    ) -> Result<(), OperateError> {
+        let operation = Operation::remove_outbox_head(queue.descriptor.id, place);
+        let request = Request::new(partition, QueueId(0), operation);
+        match self.router().call(&request).await?.reply {
+            PartitionReply::Recorded => Ok(()),
             reply => Err(super::messages::unexpected(&reply).into()),
         }
     }

@@ -11,6 +11,8 @@ pub enum ConditionKind {
     CatalogueStale,
     /// The tenant `lost-and-found` holds queues that the metadata had lost.
     OrphanedMessages,
+    /// No reachable replica can read the body of a message.
+    MessageUnreadable,
     /// The metadata leader cannot verify that the next queue id is unused.
     QueueCreationBlocked,
     /// This process cannot connect to a node.
@@ -49,11 +51,12 @@ pub enum ConditionKind {
 
 impl ConditionKind {
     /// Every kind.
-    pub const ALL: [Self; 21] = [
+    pub const ALL: [Self; 22] = [
         Self::StaleVolume,
         Self::DivergedReplica,
         Self::CatalogueStale,
         Self::OrphanedMessages,
+        Self::MessageUnreadable,
         Self::QueueCreationBlocked,
         Self::PeerUnreachable,
         Self::InboundUnreachable,
@@ -80,6 +83,7 @@ impl ConditionKind {
             Self::DivergedReplica => "diverged_replica",
             Self::CatalogueStale => "catalogue_stale",
             Self::OrphanedMessages => "orphaned_messages",
+            Self::MessageUnreadable => "message_unreadable",
             Self::QueueCreationBlocked => "queue_creation_blocked",
             Self::PeerUnreachable => "peer_unreachable",
             Self::InboundUnreachable => "inbound_unreachable",
@@ -119,6 +123,9 @@ impl ConditionKind {
             }
             Self::OrphanedMessages => {
                 "list them with `hikyaku queue list --tenant lost-and-found`, return their messages to the owners before they expire at 14 days of age, then delete them"
+            }
+            Self::MessageUnreadable => {
+                "start any nodes that are down; if none has an intact copy, run `hikyaku message delete QUEUE ID --tenant TENANT`"
             }
             Self::QueueCreationBlocked => {
                 "restore the quorum of every partition, and finish any upgrade in progress"
@@ -181,6 +188,7 @@ impl ConditionKind {
             | Self::MemoryExhausted => true,
             Self::CatalogueStale
             | Self::OrphanedMessages
+            | Self::MessageUnreadable
             | Self::QueueCreationBlocked
             | Self::SnapshotFailing
             | Self::JoinStalled

@@ -23,6 +23,7 @@ mod snapshot_monitor;
 mod spread_scaler;
 mod start;
 mod stop;
+mod unreadable_monitor;
 mod volume_monitor;
 mod zone_monitor;
 

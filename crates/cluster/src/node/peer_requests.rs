@@ -296,7 +296,13 @@ impl NodeCalls for PeerRequestHandler {
                     let share = self.view.peers.message_bytes_max() / 4;
                     let most_bytes = most_bytes.min(BODY_BYTES_MAX).min(share);
                     look.max = look.max.min(share / PEEKED_BYTES);
-                    Some(handle.peek(queue, &look, most_bytes).await)
+                    let mut peeked = handle.peek(queue, &look, most_bytes).await;
+                    // A release before 0.21.0 would take an unreadable entry of a journal for an empty one.
+                    let record = self.view.catalogue.get(queue);
+                    if record.is_some_and(|record| record.tenant == TenantId::SYSTEM) {
+                        peeked.messages.retain(|entry| entry.unreadable.is_none());
+                    }
+                    Some(peeked)
                 }
                 None => None,
             };

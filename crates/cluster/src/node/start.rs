@@ -27,6 +27,7 @@ use super::settings::{NodeParts, NodeSettings, StartError};
 use super::settings_sync::SettingsSync;
 use super::snapshot_monitor::monitor_snapshots;
 use super::spread_scaler::{BUSY_QUEUES_WAITING, SpreadScaler};
+use super::unreadable_monitor::monitor_unreadable;
 use super::volume_monitor::monitor_volume;
 use super::zone_monitor::monitor_zones;
 use crate::clock::LogClock;
@@ -254,6 +255,7 @@ impl Node {
             supervisor.spawn_critical("replica_placement", Arc::clone(&replicas).run()),
             supervisor.spawn_restarting("zone_monitor", view.catalogue.clone(), monitor_zones),
             supervisor.spawn_restarting("clock_monitor", view.clone(), monitor_clocks),
+            supervisor.spawn_restarting("unreadable_monitor", view.clone(), monitor_unreadable),
             supervisor.spawn_restarting("join_monitor", joins, |(peers, raft)| {
                 monitor_joins(peers, raft)
             }),

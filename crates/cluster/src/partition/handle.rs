@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
 use hikyaku_queue::{Command, Counts, Delivery, Name, Operation, Outboxes, PartitionId, QueueId};
-use hikyaku_raft::{DiskState, Group, Leadership, ReadError};
+use hikyaku_raft::{DiskState, Group, Leadership};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
@@ -15,6 +15,7 @@ use super::call::{Answered, Call, SubmitError};
 use super::holders::Holders;
 use super::message_rates::{LatestRates, MessageCounts, MessageRates};
 use super::unconfirmed_deliveries::UnconfirmedDeliveries;
+use super::unreadable::Withheld;
 use crate::clock::LogClock;
 use crate::consumer::Consumer;
 use crate::consumption::ConsumptionTable;
@@ -147,8 +148,7 @@ impl PartitionHandle {
     }
 
     /// Reads the bodies of deliveries: at most `most_bytes`, and as many as there is memory for. The other
-    /// messages return to their queue, uncounted. A body that a later delete has removed is left out. So is a
-    /// damaged one, whose message returns after its visibility timeout.
+    /// messages return to their queue, uncounted. So do those that `unreadable.rs` withholds.
     pub async fn read_bodies(
         &self,
         unconfirmed: UnconfirmedDeliveries,
@@ -179,11 +179,15 @@ impl PartitionHandle {
             dates.collect()
         });
         let mut delivered = Vec::with_capacity(count);
+        let mut withheld = Withheld::default();
         for ((delivery, body), dates) in deliveries.iter().zip(read.bodies).zip(dates) {
             let (moved_at_ms, first_received_at_ms) = dates;
-            let name = delivery.name;
-            match body.map(|(body, permit)| Some((unstamp_with_digest(body)?, permit))) {
-                Ok(Some(((sent_at_ms, body), permit))) => {
+            if withheld.add_if_blocked(delivery, self) {
+                continue;
+            }
+            let parse = |(body, permit)| Some((unstamp_with_digest(body)?, permit));
+            match self.parse_body(delivery.body(), body, parse) {
+                Some(((sent_at_ms, body), permit)) => {
                     let mut delivery = delivery.clone();
                     delivery.first_received_at = first_received_at_ms;
                     delivered.push(Delivered {
@@ -194,13 +198,17 @@ impl PartitionHandle {
                         permit,
                     });
                 }
-                Ok(None) => tracing::error!(?name, "stored message body is truncated"),
-                Err(ReadError::Gone { .. }) => {}
-                Err(error) => tracing::error!(?name, %error, "failed to read a message body"),
+                None => withheld.add_unreadable(delivery, self),
             }
         }
-        unconfirmed.confirm(count);
-        match read.refused_bytes.filter(|_| delivered.is_empty()) {
+        // An empty response would claim that the queue is empty. Routers of every release repeat a receive that had no room.
+        let retry_bytes = withheld.is_worth_retrying.then_some(1);
+        unconfirmed.confirm(count, withheld);
+        match read
+            .refused_bytes
+            .or(retry_bytes)
+            .filter(|_| delivered.is_empty())
+        {
             Some(bytes) => Err(NoRoom { bytes }),
             None => Ok(delivered),
         }
@@ -227,14 +235,12 @@ impl PartitionHandle {
             .group
             .read_bodies_while(&names, up_to(most_bytes))
             .await;
-        let bodies = read.bodies.into_iter().map_while(|body| match body {
-            Ok((body, ())) => unstamp(body),
-            Err(ReadError::Gone { .. }) => None,
-            Err(error) => {
-                tracing::error!(partition = self.partition.0, %error, "failed to read a published message");
-                None
-            }
-        });
+        let bodies = names
+            .into_iter()
+            .zip(read.bodies)
+            .map_while(|((index, ordinal), body)| {
+                self.parse_body(Name { index, ordinal }, body, |(body, ())| unstamp(body))
+            });
         bodies.collect()
     }
 

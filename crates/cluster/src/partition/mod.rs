@@ -34,6 +34,7 @@ mod receive_throttle;
 mod return_path;
 mod timer_rounds;
 mod unconfirmed_deliveries;
+mod unreadable;
 mod waiting_calls;
 mod wakeups;
 
@@ -49,5 +50,6 @@ pub use largest_groups::LargestGroups;
 pub use leader_task::{LeaderTask, LeaderTaskParts, PartitionLimits};
 pub use message_rates::MessageRates;
 pub use peek::{PeekedMessage, PeekedMessages};
+pub use unreadable::UnreadableMessage;
 pub use waiting_calls::is_within_share;
 pub use wakeups::Wakeups;

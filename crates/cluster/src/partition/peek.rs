@@ -4,10 +4,10 @@ use bytes::Bytes;
 use hikyaku_queue::{
     BlockedGroup, Limit, Look, Name, PartitionId, PeekFilter, Place, QueueId, WaitsFor,
 };
-use hikyaku_raft::ReadError;
 
 use super::batch::unstamp;
 use super::handle::{PartitionHandle, up_to};
+use super::unreadable::UnreadableMessage;
 use crate::consumer::Consumer;
 
 /// Some messages that an operator looks at.
@@ -54,10 +54,12 @@ pub struct PeekedMessage {
     pub redriven: Option<Name>,
     /// The client that has it, if it is in flight and the client is known.
     pub consumer: Option<Consumer>,
-    /// Its message group, with [`PeekFilter::BlockedGroups`]. Then the body is empty if it cannot be read.
+    /// Its message group, with [`PeekFilter::BlockedGroups`].
     pub group: Option<BlockedGroup>,
     /// The bytes that the sender gave.
     pub body: Bytes,
+    /// Set if the body cannot be read. Then the body is empty, and the time of the send may be 0.
+    pub unreadable: Option<UnreadableMessage>,
 }
 
 impl PeekedMessage {
@@ -78,8 +80,7 @@ impl PartitionHandle {
     }
 
     /// The messages of a look at a queue here, as far as their bodies have at most `most_bytes`; one has any
-    /// size. Nothing is delivered. A message whose body was deleted meanwhile, or is corrupt, is left out, unless it
-    /// stands for a blocked group: then its body is empty and its send time 0.
+    /// size. Nothing is delivered.
     pub async fn peek(&self, queue: QueueId, look: &Look, most_bytes: usize) -> PeekedMessages {
         let now = self.now_ms().unwrap_or(0);
         let group = self.group();
@@ -109,20 +110,18 @@ impl PartitionHandle {
         let is_cut = read.bodies.len() < peeked.len();
         let next = if is_cut { last } else { next };
         let messages = peeked.into_iter().zip(dates).zip(read.bodies);
-        let messages = messages.filter_map(|((message, dates), body)| {
-            let body = match body {
-                Ok((body, ())) => unstamp(body),
-                Err(ReadError::Gone { .. }) => None,
-                Err(error) => {
-                    tracing::error!(name = ?message.place.name, %error, "failed to read a message body");
-                    None
-                }
-            };
-            let (sent_at_ms, body) =
-                body.or_else(|| message.group.is_some().then(Default::default))?;
+        let messages = messages.map(|((message, dates), body)| {
+            let body = self.parse_body(message.body(), body, |(body, ())| unstamp(body));
+            let unreadable = body.is_none().then(|| UnreadableMessage {
+                id: UnreadableMessage::id_of(self.partition(), message.body()),
+                message_group: group
+                    .with_machine(|machine| machine.0.message_group_at(queue, message.place))
+                    .map(|key| key.to_string()),
+            });
+            let (sent_at_ms, body) = body.unwrap_or_default();
             let [redriven_at_ms, first_received_at_ms, dead_lettered_at_ms] = dates;
             let source = message.origin.as_ref().and_then(|it| it.source.as_deref());
-            Some(PeekedMessage {
+            PeekedMessage {
                 partition: self.partition(),
                 place: message.place,
                 waits_for: message.waits_for,
@@ -150,7 +149,8 @@ impl PartitionHandle {
                 },
                 group: message.group,
                 body,
-            })
+                unreadable,
+            }
         });
         PeekedMessages {
             messages: messages.collect(),

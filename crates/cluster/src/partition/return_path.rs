@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use hikyaku_queue::{Command, Delivery, Operation, RequestId};
+use hikyaku_queue::{Command, Delivery, Operation, QueueId, RequestId, VisibilityChange};
 use tokio::sync::mpsc;
 
 use super::call::{Call, own_call};
@@ -23,25 +23,37 @@ pub struct ToLeader {
 
 impl ReturnPath for ToLeader {
     fn return_unread(&self, receive: RequestId, deliveries: &[Delivery]) {
-        let (Some(first), Some(now_ms), Some(calls)) = (
-            deliveries.first(),
-            self.clock.now_ms(),
-            self.calls.upgrade(),
-        ) else {
+        let Some(first) = deliveries.first() else {
             return;
         };
         let names = deliveries
             .iter()
             .map(|delivery| (delivery.name, delivery.receipt.receive_number));
+        let operation = Operation::ReturnUnread {
+            receive,
+            deliveries: names.collect(),
+        };
+        self.send(first.receipt.queue, operation);
+    }
+
+    fn hide(&self, changes: Vec<VisibilityChange>) {
+        if let Some(queue) = changes.first().map(|change| change.handle.queue) {
+            self.send(queue, Operation::ChangeVisibility { changes });
+        }
+    }
+}
+
+impl ToLeader {
+    fn send(&self, queue: QueueId, operation: Operation) {
+        let (Some(now_ms), Some(calls)) = (self.clock.now_ms(), self.calls.upgrade()) else {
+            return;
+        };
         let command = Command {
             request_id: RequestId(self.entropy.draw_u128()),
             not_after: now_ms + RETURN_BUDGET_MS,
-            queue: first.receipt.queue,
+            queue,
             descriptor_version: 0,
-            operation: Operation::ReturnUnread {
-                receive,
-                deliveries: names.collect(),
-            },
+            operation,
         };
         if calls.try_send(own_call(command)).is_err() {
             tracing::debug!("failed to requeue undelivered messages");

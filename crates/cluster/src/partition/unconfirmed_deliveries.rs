@@ -6,14 +6,18 @@
 
 use std::sync::Arc;
 
-use hikyaku_queue::{Delivery, RequestId};
+use hikyaku_queue::{Delivery, RequestId, VisibilityChange};
 
 use super::pending_deliveries::DeliveryGuard;
+use super::unreadable::Withheld;
 
 /// Takes back deliveries that their client has not seen.
 pub trait ReturnPath: Send + Sync {
     /// Makes the deliveries receivable again, uncounted. Never waits, and may fail silently.
     fn return_unread(&self, receive: RequestId, deliveries: &[Delivery]);
+
+    /// Sets timeouts that outlast the return of their deliveries. Never waits, and may fail silently.
+    fn hide(&self, changes: Vec<VisibilityChange>);
 }
 
 /// The deliveries of one receive. Dropped, they return to their queue.
@@ -45,12 +49,20 @@ impl UnconfirmedDeliveries {
         &self.deliveries
     }
 
-    /// The client's side has the first `count` of them. The others found no memory, and return to their queue.
-    pub fn confirm(mut self, count: usize) {
-        self.deliveries.drain(..count);
-        if !self.deliveries.is_empty() {
+    /// The client's side has the first `count` of them, except those that are withheld. The later ones found no memory.
+    pub(super) fn confirm(mut self, count: usize, withheld: Withheld) {
+        if count < self.deliveries.len() {
             self.guard.report_lack_of_memory();
         }
+        if withheld.returned.is_empty() {
+            self.deliveries.drain(..count);
+            return;
+        }
+        self.return_path.hide(withheld.hidden);
+        let without_memory = self.deliveries.split_off(count);
+        self.deliveries
+            .retain(|delivery| withheld.returned.contains(&delivery.name));
+        self.deliveries.extend(without_memory);
     }
 }
 

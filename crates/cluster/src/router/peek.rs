@@ -8,7 +8,7 @@ use hikyaku_queue::{
 
 use super::{ATTEMPT_LIMIT, CallError, Router};
 use crate::consumer::Consumer;
-use crate::partition::{PeekedMessage, PeekedMessages};
+use crate::partition::{PeekedMessage, PeekedMessages, UnreadableMessage};
 
 impl Router {
     /// The messages of a look at a queue in a partition, with bodies of at most `most_bytes`. Retries until the
@@ -95,6 +95,7 @@ fn filter_to_wire(filter: PeekFilter) -> wire::PeekFilter {
         PeekFilter::All => wire::PeekFilter::Unspecified,
         PeekFilter::InFlight => wire::PeekFilter::InFlight,
         PeekFilter::BlockedGroups => wire::PeekFilter::BlockedGroups,
+        PeekFilter::OutboxHeads => wire::PeekFilter::OutboxHeads,
     }
 }
 
@@ -103,6 +104,7 @@ fn filter_from_wire(filter: wire::PeekFilter) -> PeekFilter {
         wire::PeekFilter::Unspecified => PeekFilter::All,
         wire::PeekFilter::InFlight => PeekFilter::InFlight,
         wire::PeekFilter::BlockedGroups => PeekFilter::BlockedGroups,
+        wire::PeekFilter::OutboxHeads => PeekFilter::OutboxHeads,
     }
 }
 
@@ -176,6 +178,13 @@ fn peeked_to_wire(message: PeekedMessage) -> wire::PeekedMessage {
         redriven_ordinal: message.redriven.map_or(0, |name| name.ordinal),
         consumer: message.consumer.map_or_else(String::new, |it| it.to_wire()),
         place: Some(place_to_wire(message.place)),
+        unreadable_id: message
+            .unreadable
+            .as_ref()
+            .map(|unreadable| unreadable.id.clone()),
+        unreadable_group: message
+            .unreadable
+            .and_then(|unreadable| unreadable.message_group),
         receive_number: message.receive_number,
         group: message.group.map(|group| wire::BlockedGroup {
             id: group.id,
@@ -226,6 +235,10 @@ fn peeked_from_wire(partition: PartitionId, message: wire::PeekedMessage) -> Opt
             in_flight: group.in_flight,
             waiting: group.waiting,
         }),
+        unreadable: message.unreadable_id.map(|id| UnreadableMessage {
+            id,
+            message_group: message.unreadable_group,
+        }),
         body: message.body,
     })
 }
@@ -267,6 +280,10 @@ mod tests {
             body: Bytes::from_static(b"six"),
             expires_in_ms: None,
             is_expired: false,
+            unreadable: Some(UnreadableMessage {
+                id: "unreadable-3.8.1".to_owned(),
+                message_group: Some("a".to_owned()),
+            }),
         };
         let plain = PeekedMessage {
             waits_for: WaitsFor::Group,
@@ -277,6 +294,7 @@ mod tests {
             redriven: None,
             consumer: None,
             group: None,
+            unreadable: None,
             ..dead_letter.clone()
         };
         let limits = [

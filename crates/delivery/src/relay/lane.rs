@@ -1,6 +1,7 @@
 //! Sends the items of one outbox to its queue, a batch at a time.
 
 mod abandon;
+mod lost;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -181,7 +182,11 @@ impl Lane<'_> {
             .await;
         let (published, erased) = self.read(&batch).await?;
         if erased > 0 {
-            self.drop_erased(to, &batch[..erased]);
+            self.drop_items(to, &batch[..erased]);
+            return Ok(());
+        }
+        if published.is_empty() && !queue.is_fifo() && self.is_lost(&batch[0].0) {
+            self.drop_lost(to, &batch).await;
             return Ok(());
         }
         let (mut messages, mut bodies) = self.render(&queue, &batch, published).await?;
@@ -341,8 +346,8 @@ impl Lane<'_> {
         delay_ms.filter(|delay_ms| *delay_ms > queue.descriptor.delay_ms)
     }
 
-    /// Passes the items of a deleted publisher, which would block the outbox for ever.
-    fn drop_erased(self, destination: Destination, items: &[(Item, u64)]) {
+    /// Passes items that can never be read, such as those of a deleted publisher.
+    fn drop_items(self, destination: Destination, items: &[(Item, u64)]) {
         self.advance(destination, items);
         let mut counts = self.relays.counts();
         counts.deliveries.failed += items.len() as u64;

@@ -47,7 +47,9 @@ pub(super) async fn list_blocked(
 }
 
 fn group(oldest: PeekedMessage, call: &Call<'_>) -> Option<BlockedGroup> {
-    let oldest_message = decode(&oldest, call).map(|message| OldestMessage {
+    // The age of an unreadable message is unknown.
+    let readable = decode(&oldest, call).filter(|_| oldest.unreadable.is_none());
+    let oldest_message = readable.map(|message| OldestMessage {
         in_flight: message.is_in_flight(),
         message_id: message.message_id,
         sent_timestamp: oldest.sent_at_ms,

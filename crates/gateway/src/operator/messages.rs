@@ -8,13 +8,15 @@ use hikyaku_sqs::error::SqsError;
 
 use super::call::Call;
 use super::error::of_operation;
-use super::selection::{Match, batches, select};
+use super::selection::{Match, batches, select, select_in_outboxes};
 
 pub(super) async fn peek(
     request: PeekMessages,
     call: &Call<'_>,
 ) -> Result<PeekedMessages, SqsError> {
-    let selected = select(&request.0, call).await?;
+    let mut selected = select(&request.0, call).await?;
+    let in_outboxes = select_in_outboxes(&request.0, &selected, call).await?;
+    selected.messages.extend(in_outboxes);
     Ok(PeekedMessages {
         messages: selected.messages.into_iter().map(|it| it.message).collect(),
         progress: selected.progress,
@@ -30,6 +32,15 @@ pub(super) async fn remove(
     }
     let selected = select(&request.0, call).await?;
     let mut removed = Vec::new();
+    for found in select_in_outboxes(&request.0, &selected, call).await? {
+        let removal = call.node.remove_outbox_head(
+            &selected.queue,
+            found.peeked.partition,
+            found.peeked.place,
+        );
+        removal.await.map_err(of_operation)?;
+        removed.push(found.id());
+    }
     for (partition, batch) in batches(&selected.messages) {
         let chosen = batch.iter().map(|it| it.chosen()).collect();
         let removal = call

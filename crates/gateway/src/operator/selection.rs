@@ -3,11 +3,11 @@
 //! One request scans at most [`SCAN_MAX`] messages and [`BYTES_MAX`] bytes, however long the queue is, and reports where
 //! the next one resumes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hikyaku_admin_api::{Message, ScanProgress, Selection, SkippedMessage, WaitsFor};
-use hikyaku_cluster::{Page, PeekedMessage, Position};
+use hikyaku_cluster::{Page, PeekedMessage, Position, UnreadableMessage};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{ChosenMessage, Limit, Name, PartitionId, PeekFilter, Place};
 use hikyaku_sqs::actions::receive_message::{CheckedReceive, Delivery};
@@ -118,6 +118,48 @@ pub(super) async fn select(selection: &Selection, call: &Call<'_>) -> Result<Sel
     })
 }
 
+/// Finds the unreadable messages that were selected by id, and block an outbox for the queue. Such an id names the
+/// partition of the outbox, which need not be one of the queue's.
+pub(super) async fn select_in_outboxes(
+    selection: &Selection,
+    selected: &Selected,
+    call: &Call<'_>,
+) -> Result<Vec<Match>, SqsError> {
+    let is_found = |id: &str| {
+        selected
+            .messages
+            .iter()
+            .any(|found| found.message.message_id == id)
+    };
+    let partitions: BTreeSet<PartitionId> = selection
+        .message_ids
+        .iter()
+        .filter_map(|id| UnreadableMessage::partition_in(id).filter(|_| !is_found(id)))
+        .filter(|partition| call.node.router().route(*partition).is_some())
+        .collect();
+    if partitions.is_empty() || selection.in_flight {
+        return Ok(Vec::new());
+    }
+    let start = partitions.into_iter().map(|partition| (partition, None));
+    let start = written_position(&start.collect());
+    let scan = Scan {
+        filter: PeekFilter::OutboxHeads,
+        group: None,
+        position: Some(&start),
+        max: selection
+            .max_number_of_messages
+            .saturating_sub(selected.messages.len()),
+        scan_max: SCAN_MAX,
+    };
+    let keep = |peeked: PeekedMessage| {
+        peeked.unreadable.as_ref()?;
+        let message = decode(&peeked, call).filter(|message| selection.includes(message))?;
+        Some(Match { peeked, message })
+    };
+    let (messages, _) = scan.run(&selected.queue, call, keep).await?;
+    Ok(messages)
+}
+
 impl Scan<'_> {
     /// Passes each scanned message to `keep`, and collects its results.
     pub(super) async fn run<T>(
@@ -200,7 +242,10 @@ pub(super) fn decode(peeked: &PeekedMessage, call: &Call<'_>) -> Option<Message>
     let source = source
         .and_then(QueueName::try_new)
         .map(|name| call.arn(name));
-    let mut stored = StoredMessage::decode(&peeked.body).ok()?;
+    let mut stored = match &peeked.unreadable {
+        Some(unreadable) => placeholder(unreadable),
+        None => StoredMessage::decode(&peeked.body).ok()?,
+    };
     if let Some(name) = peeked.redriven {
         let sent = hikyaku_queue::MessageId(stored.id.0);
         stored.id = MessageId(sent.redriven(peeked.partition, name).0);
@@ -218,6 +263,9 @@ pub(super) fn decode(peeked: &PeekedMessage, call: &Call<'_>) -> Option<Message>
     let mut message: Message = serde_json::to_value(received)
         .and_then(serde_json::from_value)
         .expect("a message has the fields of a received one");
+    if let Some(unreadable) = &peeked.unreadable {
+        message.message_id.clone_from(&unreadable.id);
+    }
     if peeked.first_received_at_ms.is_none() {
         message
             .attributes
@@ -240,6 +288,20 @@ pub(super) fn decode(peeked: &PeekedMessage, call: &Call<'_>) -> Option<Message>
     message.dead_lettered_timestamp = peeked.dead_lettered_at_ms;
     message.last_consumer = peeked.last_consumer.as_ref().map(present_consumer);
     Some(message)
+}
+
+/// An empty message in the group of an unreadable one.
+fn placeholder(unreadable: &UnreadableMessage) -> StoredMessage<'_> {
+    StoredMessage {
+        id: MessageId([0; 16]),
+        replay_of: None,
+        sender_id: "".into(),
+        message_group: unreadable.message_group.as_deref().map(Into::into),
+        deduplication_id: None,
+        trace_header: None,
+        body: "".into(),
+        attributes: Default::default(),
+    }
 }
 
 /// The name of the queue attribute that sets a limit.

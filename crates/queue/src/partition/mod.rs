@@ -28,6 +28,7 @@ mod timers;
 mod topics;
 mod transfers;
 mod turns;
+pub mod unreadable;
 
 use std::collections::{BTreeMap, BTreeSet};
 

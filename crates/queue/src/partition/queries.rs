@@ -16,7 +16,7 @@ use crate::outbox::flows::Flow;
 use crate::slice::Slice;
 use crate::slice::backlogs::GroupBacklog;
 use crate::slice::counts::Counts;
-use crate::slice::peek::{Look, PeekPage};
+use crate::slice::peek::{Look, PeekFilter, PeekPage};
 
 impl Partition {
     /// Whether a receive at `now` may find a message. The leader proposes no receive that would find
@@ -164,6 +164,9 @@ impl Partition {
 
     /// The messages of a look at `now`. Nothing is handed out.
     pub fn peek(&self, queue: QueueId, look: &Look, now: u64) -> PeekPage {
+        if look.filter == PeekFilter::OutboxHeads {
+            return self.peek_outbox_heads(queue, look);
+        }
         let slice = self.slice(queue);
         let day_ms = now.saturating_add_signed(self.day_offset_ms(now));
         slice.map_or_else(PeekPage::default, |it| {

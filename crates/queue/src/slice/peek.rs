@@ -54,6 +54,8 @@ pub enum PeekFilter {
     InFlight,
     /// The oldest message of each blocked message group of a FIFO queue.
     BlockedGroups,
+    /// The first item of each outbox for the queue. Any partition may have such outboxes.
+    OutboxHeads,
 }
 
 /// The result of a look.
@@ -157,7 +159,9 @@ impl Slice {
                 let groups = fifo.blocked(after_name, self.descriptor.paused.queue, now);
                 scan(groups.map(|(head, it)| (head, it.map(peeked))), look.max)
             }
-            (PeekFilter::BlockedGroups, Messages::Standard(_)) => PeekPage::default(),
+            (PeekFilter::BlockedGroups, Messages::Standard(_)) | (PeekFilter::OutboxHeads, _) => {
+                PeekPage::default()
+            }
         }
     }
 

@@ -12,6 +12,7 @@ pub mod maintenance;
 pub mod only_voter;
 pub mod open;
 pub mod repair;
+pub mod unreadable;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -42,6 +43,7 @@ use crate::group::fetch::BodyFetcher;
 use crate::group::first_entry::FirstEntry;
 use crate::group::leader_contact::LeaderContact;
 use crate::group::only_voter::AloneOrder;
+use crate::group::unreadable::UnreadableBodies;
 use crate::machine::{GroupClock, Machine};
 use crate::members::space::GroupSpace;
 use crate::old_copy::participation::{CopyStatus, Participation};
@@ -192,6 +194,8 @@ pub struct GroupCore {
     pub incoming: Incoming,
     /// Where damaged bodies come from.
     pub fetcher: BodyFetcher,
+    /// The bodies that could not be fetched either.
+    pub unreadable: UnreadableBodies,
     /// Whether it takes part in the group.
     pub participation: Participation,
     /// What it has confirmed to its leader.

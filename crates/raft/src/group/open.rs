@@ -308,6 +308,7 @@ impl Opener {
             leadership: watch::Sender::default(),
             incoming: Incoming::default(),
             fetcher: self.fetcher.clone(),
+            unreadable: Default::default(),
             participation: parts.participation.clone(),
             confirmed: Confirmed::default(),
             leader_contact: LeaderContact::default(),

@@ -183,6 +183,9 @@ async fn repair_group(fetcher: &BodyFetcher, core: &GroupCore, names: &[BodyName
                 "no node has an intact copy of these corrupted message bodies"
             );
             core.log.forget_damage(&nowhere);
+            for (entry, ordinal) in nowhere {
+                core.unreadable.note_lost((entry.index, ordinal));
+            }
         }
     }
     some_lost

@@ -221,7 +221,8 @@ impl Records {
                 .node
                 .router()
                 .peek(partition, id, &look, JOURNAL_APPEND_BYTES_MAX);
-            let page = page.await.map_err(|_| JournalError::Unavailable)?;
+            let mut page = page.await.map_err(|_| JournalError::Unavailable)?;
+            page.messages.retain(|entry| entry.unreadable.is_none());
             // A page is empty before the end if its entries expired while they were read.
             if page.messages.is_empty() && page.next.is_some() {
                 look.after = page.next;

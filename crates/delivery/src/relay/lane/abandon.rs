@@ -103,6 +103,8 @@ impl Lane<'_> {
         let batch: Vec<_> = grouped.iter().map(|(item, _)| (*item, 0)).collect();
         let (bodies, erased) = self.read(&batch).await?;
         match (bodies.len() + erased, grouped.len()) {
+            // Its message group is unknown, so it goes to the partition of the latest publish.
+            (0, 1..) if self.is_lost(&grouped[0].0) => through = grouped[0].0.number,
             (0, 1..) => return Err(Stall::Unreadable),
             (read, all) if read < all => through = grouped[read].0.number - 1,
             _ => {}
