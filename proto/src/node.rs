@@ -4038,6 +4038,9 @@ pub struct SurvivorsRequest {}
 pub struct SurvivorsResponse {
     #[prost(message, repeated, tag = "1")]
     pub survivors: ::prost::alloc::vec::Vec<Survivor>,
+    /// closed replicas, each with the last entry that it could apply
+    #[prost(message, repeated, tag = "2")]
+    pub failed: ::prost::alloc::vec::Vec<Survivor>,
 }
 /// A replica that is open.
 #[derive(Clone, PartialEq, ::prost::Message)]

@@ -154,6 +154,15 @@ const RUNBOOKS = [
     ],
   },
   {
+    signs: ["replica_failed"],
+    manual: "recovery.md#failed-replicas",
+    steps: [
+      "Start any nodes that are down. If the group has a leader, the replica is rebuilt.",
+      "If an entry panics, report the log line `panicked` as a bug. A corrected release loses nothing.",
+      "To continue without that entry or the corrupted data, copy the volumes, and begin with `hikyaku cluster recover --dry-run`.",
+    ],
+  },
+  {
     signs: ["issuer_keys_unknown"],
     manual: "web-identity.md#issuers-keys",
     steps: [

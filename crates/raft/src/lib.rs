@@ -11,7 +11,7 @@
 //! - a group whose core died is opened again from disk, and its waiting callers learn that the
 //!   outcome of their entry is unknown;
 //! - a message body that is damaged on this disk is fetched from another replica; a replica whose
-//!   votes or entries are damaged stops and is never opened again under its id.
+//!   votes or entries are damaged, or that keeps panicking at one entry, stops until it is replaced or recovered by force.
 //!
 //! What is absent: batching (the caller packs commands into entries), retries (the caller has the
 //! request id), and any knowledge of queues.

@@ -241,6 +241,19 @@ impl RaftNode {
         lost.map(|(group, story)| (group.0, story)).collect()
     }
 
+    /// The groups whose replica here cannot run, and why: the damaged ones, and those that have failed to open.
+    pub fn failed_replicas(&self) -> BTreeMap<u64, String> {
+        let mut failed = self.directory.failures.open_errors();
+        let stale = self.stale_replicas();
+        for (group, cause) in self.damaged() {
+            // A replica that is merely stale is given up too.
+            if failed.contains_key(&group) || !stale.contains(&group) {
+                failed.insert(group, cause);
+            }
+        }
+        failed
+    }
+
     /// Follows [`RaftNode::damaged`]: changes when a group was added or dropped, or for less.
     pub fn watch_damages(&self) -> watch::Receiver<u64> {
         self.log.watch_damages()

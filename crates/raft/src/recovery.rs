@@ -23,6 +23,7 @@ use crate::consensus::codec;
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
 use crate::group::fetch::ASKED_AT_ONCE;
+use crate::group::only_voter::Salvage;
 use crate::old_copy::progress::Progress;
 use crate::old_copy::remembered::RememberedReplicas;
 use crate::transport::peer_requests::PeerError;
@@ -34,7 +35,7 @@ const ORDER_LIMIT: Duration = Duration::from_secs(30);
 /// How much of that time a salvaged replica may spend on fetching bodies.
 const FETCH_LIMIT: Duration = Duration::from_secs(15);
 
-/// A replica that is open on a node.
+/// A replica on a node that a forced recovery can continue from.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Survivor {
     /// The group's id, the same on all nodes.
@@ -45,6 +46,8 @@ pub struct Survivor {
     pub last: Option<(u64, u64)>,
     /// Its log lacks something that it had confirmed.
     pub is_old: bool,
+    /// It was given up and closed. It also counts as old, and `last` is the last entry that it has applied.
+    pub has_failed: bool,
     /// The voters that it knows: one set, or two while they change; none in a replica without entries.
     pub voters: Vec<BTreeSet<u64>>,
     /// The highest term of the group that its node knows of.
@@ -53,11 +56,11 @@ pub struct Survivor {
 
 impl GroupCore {
     /// Makes this replica the only voter of its group, without asking the others.
-    pub async fn continue_alone(&self, above_term: u64) -> io::Result<()> {
+    pub async fn continue_alone(&self, above_term: u64, salvage: Salvage) -> io::Result<()> {
         if self.log.is_in_salvaged_log() {
             self.fetch_damaged_bodies().await?;
         }
-        let written = self.alone_order.give(above_term);
+        let written = self.alone_order.give(above_term, salvage);
         // A core that died already is about to be opened again.
         self.raft().shutdown().await.ok();
         let written = tokio::time::timeout(ORDER_LIMIT, written).await;
@@ -118,9 +121,15 @@ pub fn survivors(
             known_term: end.term.max(remembered.highest_term(core.id)),
         }
     };
+    let failed = damaged.keys().filter_map(|group| {
+        let mut survivor = directory.failures.closed(group.0)?.survivor.clone();
+        survivor.known_term = survivor.known_term.max(remembered.highest_term(group.0));
+        Some(survivor)
+    });
     let groups = directory.all();
     Some(wire::SurvivorsResponse {
         survivors: groups.iter().map(|core| survivor(core)).collect(),
+        failed: failed.collect(),
     })
 }
 
@@ -137,16 +146,25 @@ pub async fn continue_alone(
     let core = directory
         .group(group)
         .filter(|core| core.replica == replica);
-    let Some(core) = core else {
-        let refused = format!("replica {replica:x} of group {group:x} is not open on this node");
-        return wire::ContinueAloneResponse { refused };
+    let failed = directory
+        .failures
+        .closed(group)
+        .filter(|failed| failed.id == replica);
+    let done = match (core, failed) {
+        (Some(core), _) => core.continue_alone(above_term, Salvage::UpToFailure).await,
+        (None, Some(failed)) => failed.continue_alone(above_term).await,
+        (None, None) => {
+            let refused =
+                format!("replica {replica:x} of group {group:x} is not open on this node");
+            return wire::ContinueAloneResponse { refused };
+        }
     };
     tracing::warn!(
         group,
         replica,
+        succeeded = done.is_ok(),
         "forced recovery: making this replica the only voter of its group"
     );
-    let done = core.continue_alone(above_term).await;
     let refused = done.err().map(|error| error.to_string());
     wire::ContinueAloneResponse {
         refused: refused.unwrap_or_default(),
@@ -155,7 +173,7 @@ pub async fn continue_alone(
 
 /// The replicas that a node told of.
 pub fn from_wire(response: wire::SurvivorsResponse) -> Vec<Survivor> {
-    let survivor = |survivor: wire::Survivor| {
+    let survivor = |survivor: wire::Survivor, has_failed| {
         let standing = survivor.standing();
         let told = survivor.progress?;
         let end = Progress::from_wire(&told);
@@ -169,13 +187,18 @@ pub fn from_wire(response: wire::SurvivorsResponse) -> Vec<Survivor> {
                 .map(|set| set.replicas.into_iter().collect())
                 .collect(),
             known_term: survivor.known_term,
+            has_failed,
         })
     };
-    response
+    let open = response
         .survivors
         .into_iter()
-        .filter_map(survivor)
-        .collect()
+        .map(|open| survivor(open, false));
+    let failed = response
+        .failed
+        .into_iter()
+        .map(|failed| survivor(failed, true));
+    open.chain(failed).flatten().collect()
 }
 
 /// Whether a replica became the only voter, or why not.

@@ -47,6 +47,7 @@ pub fn is_symptom(condition: &wire::Condition, node_down: bool, quorum_lost: boo
         Kind::StaleVolume
         | Kind::DivergedReplica
         | Kind::OrphanedMessages
+        | Kind::ReplicaFailed
         | Kind::MessageUnreadable
         | Kind::PolicyMistake
         | Kind::CertificateMismatch

@@ -11,6 +11,8 @@ pub enum ConditionKind {
     CatalogueStale,
     /// The tenant `lost-and-found` holds queues that the metadata had lost.
     OrphanedMessages,
+    /// A replica cannot open, is corrupted, or keeps panicking at one entry.
+    ReplicaFailed,
     /// No reachable replica can read the body of a message.
     MessageUnreadable,
     /// The metadata leader cannot verify that the next queue id is unused.
@@ -51,11 +53,12 @@ pub enum ConditionKind {
 
 impl ConditionKind {
     /// Every kind.
-    pub const ALL: [Self; 22] = [
+    pub const ALL: [Self; 23] = [
         Self::StaleVolume,
         Self::DivergedReplica,
         Self::CatalogueStale,
         Self::OrphanedMessages,
+        Self::ReplicaFailed,
         Self::MessageUnreadable,
         Self::QueueCreationBlocked,
         Self::PeerUnreachable,
@@ -83,6 +86,7 @@ impl ConditionKind {
             Self::DivergedReplica => "diverged_replica",
             Self::CatalogueStale => "catalogue_stale",
             Self::OrphanedMessages => "orphaned_messages",
+            Self::ReplicaFailed => "replica_failed",
             Self::MessageUnreadable => "message_unreadable",
             Self::QueueCreationBlocked => "queue_creation_blocked",
             Self::PeerUnreachable => "peer_unreachable",
@@ -126,6 +130,9 @@ impl ConditionKind {
             }
             Self::MessageUnreadable => {
                 "start any nodes that are down; if none has an intact copy, run `hikyaku message delete QUEUE ID --tenant TENANT`"
+            }
+            Self::ReplicaFailed => {
+                "start all nodes, so that it can be rebuilt; if its group stays without a leader, copy the volumes, then begin with `hikyaku cluster recover --dry-run`"
             }
             Self::QueueCreationBlocked => {
                 "restore the quorum of every partition, and finish any upgrade in progress"
@@ -182,6 +189,7 @@ impl ConditionKind {
         match self {
             Self::StaleVolume
             | Self::DivergedReplica
+            | Self::ReplicaFailed
             | Self::PeerUnreachable
             | Self::InboundUnreachable
             | Self::DiskStalled

@@ -35,6 +35,9 @@ impl LocalReplicas {
     /// members, which does no harm should both do it.
     pub async fn found_groups(&self, placement: &Placement) -> Result<(), StartError> {
         for (group, leader) in &founding_leaders(placement) {
+            if self.is_closed(*group).await {
+                continue;
+            }
             let nodes = &placement[group];
             let others = nodes.iter().filter(|node| *node != leader);
             let mut in_turn = std::iter::once(leader).chain(others);

@@ -5,18 +5,22 @@
 //! place here is dropped, but only behind a read barrier: the copy of the metadata may be older than the
 //! replica. A replica that has diverged from its group is never dropped.
 //!
-//! A replica whose records are damaged or lost is closed and reported, and never votes again. It stays closed
-//! until the metadata no longer place it here, and is dropped then. The group gets a new replica under
-//! another id, most likely on this node again. Where most replicas of a group are damaged, none is dropped.
+//! A replica that fails to open stays closed, and is tried again. It does not stop the node's other replicas.
+//!
+//! A replica that is corrupted, or keeps panicking at one entry, is closed and does not vote. It is reported once its
+//! group serves without it, and dropped when the metadata no longer place it here. The group gets a new replica under
+//! another id, most likely on this node again. Where most replicas of a group have failed, none is reported or dropped.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::{GroupKey, Metadata, NodeRecord, ReplicaDamaged, ReplicaId, Role};
 use hikyaku_queue::{Partition, PartitionId};
-use hikyaku_raft::{Group, GroupSpec, Machine, OtherCluster, RaftNode};
+use hikyaku_raft::{Group, GroupSpec, Machine, OpenGroupError, OtherCluster, RaftNode};
 use hikyaku_tasks::Task;
 use tokio::sync::{Mutex, mpsc};
 
@@ -38,6 +42,9 @@ use crate::state_machines::{
 /// The pause after a replica could not be opened or dropped.
 const RETRY_PAUSE: Duration = Duration::from_secs(1);
 
+/// How long a node may take to list the groups that it leads.
+const RESPONSE_LIMIT: Duration = Duration::from_secs(3);
+
 /// Opens, closes and drops replicas, with the tasks of each.
 pub struct LocalReplicas {
     /// The node's settings.
@@ -52,7 +59,7 @@ pub struct LocalReplicas {
     pub busy: mpsc::Sender<BusyQueue>,
     /// Observes what the partitions apply.
     pub observer: Option<Arc<dyn ApplyObserver>>,
-    /// The open replicas. A damaged one is kept here without tasks.
+    /// The open replicas. A failed one is kept here without tasks.
     pub open: Mutex<BTreeMap<GroupKey, OpenReplica>>,
     /// Whether this process has reported the replicas that vanished from a salvaged log.
     pub has_reported_loss: AtomicBool,
@@ -61,7 +68,7 @@ pub struct LocalReplicas {
 /// An open replica and its tasks.
 pub struct OpenReplica {
     replica: u64,
-    /// None if the replica is damaged.
+    /// None if the replica has failed.
     pub tasks: Vec<Task>,
 }
 
@@ -103,7 +110,8 @@ impl LocalReplicas {
         loop {
             placed.borrow_and_update();
             damages.borrow_and_update();
-            let done = self.close_damaged().await & self.reconcile().await;
+            let done =
+                self.reopen_failed().await & self.close_damaged().await & self.reconcile().await;
             let change = async {
                 // The senders belong to the catalogue and the log, which are kept here.
                 tokio::select! {
@@ -177,6 +185,49 @@ impl LocalReplicas {
         done
     }
 
+    /// Opens the closed replicas that are not given up, or no longer. `false` when one has to be tried again.
+    async fn reopen_failed(&self) -> bool {
+        let damaged = self.raft.damaged();
+        let mut done = true;
+        for (group, replica) in self.open_replicas().await {
+            if self.is_closed(group).await
+                && !damaged.contains_key(&group_number(group))
+                && let Err(error) = self.open(group, replica).await
+            {
+                tracing::error!(%group, %error, "failed to open a replica");
+                done = false;
+            }
+        }
+        done
+    }
+
+    /// Whether the local replica of a group has failed, and is kept closed.
+    pub async fn is_closed(&self, group: GroupKey) -> bool {
+        let open = self.open.lock().await;
+        open.get(&group)
+            .is_some_and(|replica| replica.tasks.is_empty())
+    }
+
+    /// Whether a group can do without its failed replica here. A report cannot be undone, and if the other replicas have
+    /// failed too, a corrected release or a forced recovery needs this one.
+    async fn is_dispensable(&self, group: GroupKey) -> bool {
+        let number = group_number(group);
+        let placed = self.view.catalogue.replicas_on(self.settings.node);
+        if !matches!(placed.get(&group), Some((_, Role::Voter | Role::Leaving))) {
+            return true;
+        }
+        let mut responses = FuturesUnordered::new();
+        for node in self.view.peers.nodes() {
+            responses.push(self.dissemination.progress_of(node, RESPONSE_LIMIT));
+        }
+        while let Some(response) = responses.next().await {
+            if response.is_some_and(|response| response.led.iter().any(|led| led.group == number)) {
+                return true;
+            }
+        }
+        false
+    }
+
     /// Closes and reports damaged replicas. `false` when not all could be reported.
     async fn close_damaged(&self) -> bool {
         let mut closed_replicas = Vec::new();
@@ -202,7 +253,8 @@ impl LocalReplicas {
         // Only now: a report needs the metadata, whose other voter may be waiting for the replica here to be closed.
         let mut reported = true;
         for (group, replica, cause) in closed_replicas {
-            reported &= self.report(group, replica, &cause).await;
+            reported &=
+                self.is_dispensable(group).await && self.report(group, replica, &cause).await;
         }
         reported
     }
@@ -273,14 +325,21 @@ impl LocalReplicas {
         true
     }
 
-    /// Opens a replica of this volume. A damaged one stays closed, unless this node is the whole cluster: no
-    /// other node could replace it.
+    /// Opens a replica of this volume. One that fails stays closed. The node does without its metadata replica only
+    /// if it has peers, and not if the cause may be the data of a later release.
     async fn open_or_keep(&self, group: GroupKey, replica: u64) -> Result<(), StartError> {
         let opened = self.open(group, replica).await;
         let damaged = self.raft.damaged().contains_key(&group_number(group));
+        let has_panicked = matches!(
+            opened,
+            Err(StartError::Open(OpenGroupError::Panicked { .. }))
+        );
+        let has_peers = !self.view.peers.nodes().is_empty();
+        let may_stay_closed =
+            group != GroupKey::Metadata || (has_peers && (damaged || has_panicked));
         match opened {
-            Err(error) if damaged && !self.view.peers.nodes().is_empty() => {
-                tracing::error!(%group, %error, "failed to open a corrupted replica; leaving it closed");
+            Err(StartError::Open(error)) if may_stay_closed => {
+                tracing::error!(%group, %error, "failed to open a replica; leaving it closed");
                 let kept = OpenReplica {
                     replica,
                     tasks: Vec::new(),

@@ -1,4 +1,4 @@
-//! Raises the health conditions for a stale volume and for diverged replicas, and routes requests around the latter.
+//! Raises the health conditions for stale, failed and diverged replicas, and routes requests around the diverged ones.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -43,6 +43,21 @@ pub async fn monitor_volume(view: Arc<ClusterView>, raft: Arc<RaftNode>) {
         }
         let fault = "replicas hold committed entries that the other nodes have lost";
         update(ConditionKind::DivergedReplica, fault, diverged);
+        report_failures(&view, &raft);
         tokio::time::sleep(until_tick(INTERVAL)).await;
+    }
+}
+
+fn report_failures(view: &ClusterView, raft: &RaftNode) {
+    let failures: Vec<String> = raft
+        .failed_replicas()
+        .into_iter()
+        .map(|(group, cause)| format!("{}: {cause}", group_with_number(group)))
+        .collect();
+    if failures.is_empty() {
+        view.conditions.clear(ConditionKind::ReplicaFailed);
+    } else {
+        view.conditions
+            .raise(ConditionKind::ReplicaFailed, failures.join("; "));
     }
 }

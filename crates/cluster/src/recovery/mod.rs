@@ -186,6 +186,13 @@ impl Node {
         }
         self.wait_for_metadata().await?;
         let (copies, lost) = (&copies, &order.lost);
+        // A failed replica without any state starts empty where it is, since there may be no other node.
+        let failed_copy = |group| {
+            copies
+                .get(&group)?
+                .iter()
+                .find(|copy| copy.replica.has_failed)
+        };
         // The lost nodes are given up first. The groups get new replicas as soon as they have fewer than they should, and
         // those must not be placed on nodes that never come back.
         let mut places = Vec::new();
@@ -196,7 +203,10 @@ impl Node {
                     self.register(*group, copy.place()).await?;
                     copy.place()
                 }
-                None => self.place_anew(*group, &cluster, lost).await?,
+                None => match failed_copy(*group) {
+                    Some(copy) => copy.place(),
+                    None => self.place_anew(*group, &cluster, lost).await?,
+                },
             });
         }
         self.give_up(lost).await?;
@@ -210,7 +220,7 @@ impl Node {
         }
         let work = stuck.into_iter().zip(places);
         let work = work.map(|((group, copy), place)| async move {
-            match copy {
+            match copy.or_else(|| failed_copy(group).cloned()) {
                 Some(_) if group == GroupKey::Metadata => {}
                 Some(copy) => self.continue_alone(group, &copy, copies).await?,
                 None => self.start_empty(group, place).await?,
@@ -264,7 +274,18 @@ impl Node {
         let mut copies: BTreeMap<GroupKey, Vec<Copy>> = BTreeMap::new();
         for answer in futures_util::future::join_all(asked).await {
             let (node, survivors) = answer?;
+            let placed = self.catalogue().replicas_on(node);
             for replica in survivors {
+                // Once the metadata has given up a failed replica, its group has continued without it.
+                let is_voter =
+                    placed
+                        .get(&group_with_number(replica.group))
+                        .is_some_and(|(id, role)| {
+                            id.0 == replica.replica && matches!(role, Role::Voter | Role::Leaving)
+                        });
+                if replica.has_failed && !is_voter {
+                    continue;
+                }
                 let group = copies.entry(group_with_number(replica.group)).or_default();
                 group.push(Copy { node, replica });
             }

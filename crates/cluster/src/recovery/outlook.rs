@@ -79,6 +79,7 @@ mod tests {
                 replica,
                 last: Some(last),
                 is_old,
+                has_failed: false,
                 voters: sets.collect(),
                 known_term: last.0,
             },

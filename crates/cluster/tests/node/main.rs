@@ -10,6 +10,7 @@ mod digests;
 mod encryption;
 mod entries;
 mod event_sources;
+mod failed_replicas;
 mod failover;
 mod forced;
 mod formats;

@@ -15,7 +15,7 @@
 
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind, resume_unwind};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock};
 
 use bytes::Bytes;
@@ -70,6 +70,8 @@ pub struct HostedMachine<M> {
     /// Outside `state`, so that reading it never waits for a checkpoint.
     history: Mutex<History>,
     lacks_space: AtomicBool,
+    /// See [`AnyMachine::panicked_at`]; 0 for none.
+    panicked_at: AtomicU64,
     replay_cost: ReplayCost,
     make: Box<dyn Fn() -> M + Send + Sync>,
 }
@@ -100,6 +102,7 @@ impl<M: Machine> HostedMachine<M> {
             applied: watch::Sender::default(),
             history: Mutex::default(),
             lacks_space: AtomicBool::new(false),
+            panicked_at: AtomicU64::new(0),
             replay_cost: ReplayCost::default(),
             make,
         }
@@ -122,10 +125,11 @@ impl<M: Machine> HostedMachine<M> {
             generation,
         };
         if let Some(checkpoint) = checkpoint {
-            fresh
-                .machine
-                .restore(&checkpoint.state)
-                .map_err(io::Error::other)?;
+            catch_unwind(AssertUnwindSafe(|| {
+                fresh.machine.restore(&checkpoint.state)
+            }))
+            .map_err(|_| io::Error::other("the state machine panicked on its checkpoint"))?
+            .map_err(io::Error::other)?;
             fresh.membership = decode_membership(&checkpoint.meta)?;
             fresh.leaders = Leaders::from_starts(checkpoint.leaders.clone());
             fresh.applied = Some(codec::log_id_from_storage(checkpoint.id));
@@ -167,8 +171,11 @@ pub trait AnyMachine: Send + Sync + 'static {
     /// Back to the state of `checkpoint`, or to the empty one. Gives the generation that applies from
     /// now on must carry. Blocks while a core that was replaced still writes.
     fn reset(&self, checkpoint: Option<&Checkpoint>) -> io::Result<u64>;
-    /// No core changes anything from now on. Blocks while one still writes.
-    fn retire(&self);
+    /// No core changes anything from now on. Blocks while one still writes. Returns the new generation.
+    fn retire(&self) -> u64;
+    /// The index of the entry that has panicked since the last reset, and left the state half changed.
+    fn panicked_at(&self) -> Option<u64>;
+    fn note_panic(&self, index: u64);
     /// Does what changes the disk beside the log, unless the generation is over. Blocks.
     fn in_turn(&self, generation: u64, job: &mut dyn FnMut() -> io::Result<()>) -> io::Result<()>;
     /// The same for an installed snapshot, within its generation.
@@ -195,13 +202,24 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
         self.short_waits.clear_poison();
         let generation = self.lock().generation + 1;
         self.put(generation, checkpoint)?;
+        self.panicked_at.store(0, Ordering::Relaxed);
         Ok(generation)
     }
 
-    fn retire(&self) {
+    fn retire(&self) -> u64 {
         let _turn = self.turn();
         self.state.clear_poison();
-        self.lock().generation += 1;
+        let mut state = self.lock();
+        state.generation += 1;
+        state.generation
+    }
+
+    fn panicked_at(&self) -> Option<u64> {
+        Some(self.panicked_at.load(Ordering::Relaxed)).filter(|index| *index > 0)
+    }
+
+    fn note_panic(&self, index: u64) {
+        self.panicked_at.store(index, Ordering::Relaxed);
     }
 
     fn in_turn(&self, generation: u64, job: &mut dyn FnMut() -> io::Result<()>) -> io::Result<()> {
@@ -452,15 +470,14 @@ pub fn apply_or_fail(
     entry: &Entry,
 ) -> io::Result<AnyReply> {
     let applied = catch_unwind(AssertUnwindSafe(|| machine.apply(generation, entry)));
+    let index = entry.log_id.index();
     let panicked = |_| {
-        MachineError(format!(
-            "the state machine panicked at entry {}",
-            entry.log_id
-        ))
+        machine.note_panic(index);
+        Err(MachineError("the state machine panicked".to_owned()))
     };
     applied
-        .unwrap_or_else(|panic| Err(panicked(panic)))
-        .map_err(io::Error::other)
+        .unwrap_or_else(panicked)
+        .map_err(|error| io::Error::other(format!("cannot apply entry {index}: {error}")))
 }
 
 /// Takes over a snapshot of a log of this process.

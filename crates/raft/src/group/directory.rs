@@ -7,12 +7,15 @@ use hikyaku_tasks::RwLock;
 use tokio::sync::Notify;
 
 use crate::group::GroupCore;
+use crate::group::failures::Failures;
 
 /// The groups that are open here. Clones share them.
 #[derive(Clone, Default)]
 pub struct Directory {
     groups: Arc<RwLock<BTreeMap<u64, Arc<GroupCore>>>>,
     opened: Arc<Notify>,
+    /// The replicas that cannot run.
+    pub failures: Arc<Failures>,
 }
 
 /// A request names a replica that is not on this node.

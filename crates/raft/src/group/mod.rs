@@ -2,6 +2,7 @@
 
 pub mod directory;
 pub mod election_timer;
+pub mod failures;
 pub mod fast_failover;
 pub mod fetch;
 pub mod first_entry;

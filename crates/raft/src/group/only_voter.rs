@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, MutexGuard};
 
-use hikyaku_storage::{GroupLog, Work};
+use hikyaku_storage::{GroupLog, ReadError, Work};
 use hikyaku_tasks::Mutex;
 use openraft::EntryPayload;
 use tokio::sync::oneshot;
@@ -29,23 +29,48 @@ const SKIPPED_FRACTION: u64 = 256;
 /// A group whose log ends below this index has never been forced to continue from one replica.
 pub const FIRST_RECOVERED_INDEX: u64 = INDEX_LIMIT / SKIPPED_FRACTION;
 
-/// Bytes of entries that are read at once.
-const READ_BYTES: usize = 4 << 20;
+/// How often one entry may panic before its replica is given up, or a forced recovery drops the entry.
+pub const PANICS_MAX: u32 = 3;
 
 /// An order to make a replica the only voter. It waits here until the replica's core has ended.
 #[derive(Default)]
 pub struct AloneOrder(Mutex<Option<Order>>);
 
+/// A replica whose core is not running.
+#[derive(Clone)]
+pub struct StoppedReplica {
+    pub replica: u64,
+    pub node: u64,
+    pub log: GroupLog,
+    pub machine: Arc<dyn AnyMachine>,
+    pub work: Work,
+}
+
+/// How much of its log a replica has to apply to become the only voter.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Salvage {
+    /// Every entry.
+    Everything,
+    /// The entries before one that keeps panicking. A replica that was given up also stops before a corrupted entry. Only
+    /// an operator may order this.
+    UpToFailure,
+}
+
 struct Order {
+    salvage: Salvage,
     above_term: u64,
     done: oneshot::Sender<io::Result<()>>,
 }
 
 impl AloneOrder {
     /// Gives the order. The core has to be ended then. The outcome comes when the entry is durable.
-    pub fn give(&self, above_term: u64) -> oneshot::Receiver<io::Result<()>> {
+    pub fn give(&self, above_term: u64, salvage: Salvage) -> oneshot::Receiver<io::Result<()>> {
         let (done, written) = oneshot::channel();
-        *self.lock() = Some(Order { above_term, done });
+        *self.lock() = Some(Order {
+            salvage,
+            above_term,
+            done,
+        });
         written
     }
 
@@ -56,16 +81,15 @@ impl AloneOrder {
 
     /// Carries the order out, if there is one. The core has ended and is not open. Even an old copy takes part from then
     /// on: there is no other voter that counts on what it has forgotten.
-    pub async fn carry_out(
-        &self,
-        log: &GroupLog,
-        (machine, work): (&Arc<dyn AnyMachine>, Work),
-        participation: &Participation,
-        (replica, node): (u64, u64),
-    ) {
+    pub async fn carry_out(&self, replica: &StoppedReplica, participation: &Participation) {
         let order = self.lock().take();
-        if let Some(Order { above_term, done }) = order {
-            let written = become_only_voter(log, machine, work, replica, node, above_term).await;
+        if let Some(Order {
+            salvage,
+            above_term,
+            done,
+        }) = order
+        {
+            let written = replica.become_only_voter(above_term, salvage).await;
             if written.is_ok() {
                 tracing::trace!(target: "rare_path", "replica_became_only_voter");
                 participation.set(CopyStatus::Current);
@@ -80,57 +104,111 @@ impl AloneOrder {
     }
 }
 
-async fn become_only_voter(
-    log: &GroupLog,
-    machine: &Arc<dyn AnyMachine>,
-    work: Work,
-    replica: u64,
-    node: u64,
-    above_term: u64,
-) -> io::Result<()> {
-    // What the core had under way comes first.
-    all_durable(log).await?;
-    let end = Progress::end_of(log);
-    let last_term = end.last.map_or(0, |last| last.leader.term);
-    let term = above_term.max(end.term).max(last_term) + 1;
-    let members = BTreeMap::from([(replica, Placement { node })]);
-    let membership = Membership::new(vec![BTreeSet::from([replica])], members);
-    let membership = membership.map_err(io::Error::other)?;
-    let next = end.last.map_or(0, |last| last.index + 1);
-    let index = next + INDEX_LIMIT.saturating_sub(next) / SKIPPED_FRACTION;
-    let entry = Entry {
-        log_id: LogId::new(CommittedLeaderId::new(term), index),
-        payload: EntryPayload::Membership(membership),
-    };
-    // First the vote: an entry of a term in which the replica did not vote would be refused at the next start.
-    let (done, voted) = completion();
-    log.save_vote(codec::encode_vote(&Vote::new(term, replica)), done);
-    wait(voted).await?;
-    let (log, machine) = (log.clone(), Arc::clone(machine));
-    on_disk(work, move || install_at(&log, &*machine, next, &entry)).await
-}
-
-/// Applies the entries below index `end` and then `last`, and makes that state the replica's checkpoint. Blocks.
-fn install_at(log: &GroupLog, machine: &dyn AnyMachine, end: u64, last: &Entry) -> io::Result<()> {
-    let checkpoint = log.load_checkpoint().map_err(io::Error::other)?;
-    let generation = machine.reset(checkpoint.as_ref())?;
-    let mut next = checkpoint.map_or(0, |it| it.id.index + 1);
-    while next < end {
-        let entries = log
-            .read_entries_to_apply(next..end, READ_BYTES)
-            .map_err(io::Error::other)?;
-        if entries.first().is_none_or(|first| first.id.index != next) {
-            return Err(io::Error::other(format!("log entry {next} is missing")));
-        }
-        for entry in entries {
-            apply_or_fail(machine, generation, &codec::entry_from_storage(entry)?)?;
-            next += 1;
-        }
+impl StoppedReplica {
+    /// Writes the checkpoint that makes the replica the only voter, in a term above `above_term`.
+    pub async fn become_only_voter(&self, above_term: u64, salvage: Salvage) -> io::Result<()> {
+        let Self {
+            replica,
+            node,
+            ref log,
+            ..
+        } = *self;
+        // What the core had under way comes first.
+        all_durable(log).await?;
+        let end = Progress::end_of(log);
+        let last_term = end.last.map_or(0, |last| last.leader.term);
+        let term = above_term.max(end.term).max(last_term) + 1;
+        let members = BTreeMap::from([(replica, Placement { node })]);
+        let membership = Membership::new(vec![BTreeSet::from([replica])], members);
+        let membership = membership.map_err(io::Error::other)?;
+        let next = end.last.map_or(0, |last| last.index + 1);
+        // An earlier attempt may have applied its last entry, and then failed to write the checkpoint.
+        let unused = next.max(self.machine.applied().borrow().index);
+        let index = unused + INDEX_LIMIT.saturating_sub(unused) / SKIPPED_FRACTION;
+        let entry = Entry {
+            log_id: LogId::new(CommittedLeaderId::new(term), index),
+            payload: EntryPayload::Membership(membership),
+        };
+        // First the vote: an entry of a term in which the replica did not vote would be refused at the next start.
+        let (done, voted) = completion();
+        log.save_vote(codec::encode_vote(&Vote::new(term, replica)), done);
+        wait(voted).await?;
+        let stopped = self.clone();
+        on_disk(self.work, move || stopped.install_at(next, &entry, salvage)).await
     }
-    machine.begin_incarnation();
-    apply_or_fail(machine, generation, last)?;
-    let checkpoint = machine.checkpoint().expect("an entry was applied");
-    log.begin_install()
-        .finish(checkpoint)
-        .map_err(io::Error::other)
+
+    /// Applies the entries below index `end` and then `last`, and makes that state the replica's checkpoint. Blocks.
+    fn install_at(&self, mut end: u64, last: &Entry, salvage: Salvage) -> io::Result<()> {
+        let machine = &*self.machine;
+        let mut panics = 0;
+        let generation = loop {
+            let error = match self.replay(end, salvage) {
+                Ok(generation) => break generation,
+                Err(error) => error,
+            };
+            let may_stop_early = salvage == Salvage::UpToFailure && panics < PANICS_MAX;
+            let index = machine
+                .panicked_at()
+                .filter(|_| may_stop_early)
+                .ok_or(error)?;
+            panics += 1;
+            if panics == PANICS_MAX {
+                tracing::error!(
+                    index,
+                    end,
+                    "forced recovery: dropping the log from an entry that panics"
+                );
+                end = index;
+            }
+        };
+        machine.begin_incarnation();
+        apply_or_fail(machine, generation, last)?;
+        machine.in_turn(generation, &mut || {
+            let checkpoint = machine.checkpoint().expect("an entry was applied");
+            self.log
+                .begin_install()
+                .finish(checkpoint)
+                .map_err(io::Error::other)
+        })
+    }
+
+    /// Applies the entries below index `end`, and returns the machine's generation. Blocks.
+    fn replay(&self, end: u64, salvage: Salvage) -> io::Result<u64> {
+        let machine = &*self.machine;
+        let accepts_corruption = salvage == Salvage::UpToFailure && self.log.is_lost();
+        // The state in memory may include entries that can no longer be read.
+        let generation = if accepts_corruption && machine.panicked_at().is_none() {
+            machine.retire()
+        } else {
+            let checkpoint = self.log.load_checkpoint().map_err(io::Error::other)?;
+            machine.reset(checkpoint.as_ref())?
+        };
+        let (applied, _) = machine.applied_state();
+        for index in applied.map_or(0, |id| id.index() + 1)..end {
+            let entry = match self.log.read_entries_to_apply(index..index + 1, usize::MAX) {
+                Ok(mut entries) => entries.pop(),
+                Err(ReadError::Damaged { .. }) => None,
+                Err(error) => return Err(io::Error::other(error)),
+            };
+            match entry {
+                Some(entry) => {
+                    apply_or_fail(machine, generation, &codec::entry_from_storage(entry)?)?;
+                }
+                None if accepts_corruption => {
+                    tracing::error!(
+                        index,
+                        end,
+                        "forced recovery: dropping the log from a corrupted entry"
+                    );
+                    break;
+                }
+                None => {
+                    return Err(io::Error::other(format!(
+                        "log entry {index} is missing or corrupted"
+                    )));
+                }
+            }
+        }
+        Ok(generation)
+    }
 }

@@ -10,7 +10,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
-use hikyaku_storage::{ClaimError, GroupId, Log, Work};
+use hikyaku_storage::{ClaimError, GroupId, GroupLog, Log, Work};
 use hikyaku_tasks::{Mutex, RwLock, Task};
 use openraft::async_runtime::WatchReceiver;
 use openraft::{Config, ServerState};
@@ -24,10 +24,11 @@ use crate::consensus::log_store::LogStore;
 use crate::consensus::network::Links;
 use crate::consensus::state_machine::{AnyMachine, AppliedPoint, HostedMachine, StateMachine};
 use crate::group::directory::Directory;
+use crate::group::failures::Failures;
 use crate::group::fetch::BodyFetcher;
 use crate::group::first_entry::FirstEntry;
 use crate::group::leader_contact::LeaderContact;
-use crate::group::only_voter::AloneOrder;
+use crate::group::only_voter::{AloneOrder, StoppedReplica};
 use crate::group::{GroupCore, Leadership, begin_to_campaign};
 use crate::machine::{GroupClock, Machine};
 use crate::members::space::GroupSpace;
@@ -64,6 +65,14 @@ pub enum OpenGroupError {
         group: u64,
         /// What failed.
         source: io::Error,
+    },
+    /// The state machine panicked while it replayed the log.
+    #[error("cannot open group {group:x}: entry {index} panicked")]
+    Panicked {
+        /// The group.
+        group: u64,
+        /// The entry's index.
+        index: u64,
     },
     /// The volume holds the records of another replica, which has to be dropped first.
     #[error("the local replica of group {group:x} is {here:x}, not {asked:x}")]
@@ -155,8 +164,22 @@ impl Hosting {
             participation,
             space,
             election_hold: ElectionHold::default(),
+            failures: Arc::clone(&self.directory.failures),
         };
-        let raft = self.opener.open(&parts).await.map_err(failed)?;
+        let raft = match self.opener.open(&parts).await {
+            Ok(raft) => raft,
+            Err(error) => {
+                self.retire(
+                    group,
+                    self.opener.stopped(replica, &parts.log, &parts.machine),
+                )
+                .await;
+                return Err(match parts.machine.panicked_at() {
+                    Some(index) => OpenGroupError::Panicked { group, index },
+                    None => failed(error),
+                });
+            }
+        };
         let core = Arc::new(self.opener.core(&parts, raft));
         self.directory.insert(Arc::clone(&core));
         place.keep(watched(self.opener.clone(), parts, Arc::clone(&core)));
@@ -183,12 +206,21 @@ impl Hosting {
         // A core that panicked has nothing left to stop.
         core.raft().shutdown().await.ok();
         core.incoming.close().await;
-        let machine = Arc::clone(&core.machine);
-        on_disk(self.opener.work, move || machine.retire()).await;
+        let stopped = self.opener.stopped(core.replica, &core.log, &core.machine);
+        self.retire(core.id, stopped).await;
         core.leadership.send_modify(|now| {
             now.serving = false;
             now.leader_node = None;
         });
+    }
+
+    /// Ends the use of a replica's machine. A replica that was given up is kept for a forced recovery.
+    async fn retire(&self, group: u64, stopped: StoppedReplica) {
+        let machine = Arc::clone(&stopped.machine);
+        on_disk(stopped.work, move || machine.retire()).await;
+        if stopped.log.is_lost() {
+            self.directory.failures.keep(group, stopped);
+        }
     }
 
     /// Closes a group and erases its replica, durably. Nothing to do when nothing of the group is here.
@@ -207,6 +239,7 @@ impl Hosting {
         let log = self.log.group(id);
         let erased = on_disk(self.opener.work, move || log.forget()).await;
         erased.map_err(failed)?;
+        self.directory.failures.forget(group);
         tracing::info!(group, replica, "replica dropped");
         Ok(())
     }
@@ -284,11 +317,19 @@ pub struct Opener {
 struct Parts {
     spec: GroupSpec,
     may_lag: bool,
-    log: hikyaku_storage::GroupLog,
+    log: GroupLog,
     machine: Arc<dyn AnyMachine>,
     participation: Participation,
     space: Arc<GroupSpace>,
     election_hold: ElectionHold,
+    failures: Arc<Failures>,
+}
+
+impl Parts {
+    fn count_panic(&self) {
+        self.failures
+            .count_panic(self.spec.group, &*self.machine, &self.log);
+    }
 }
 
 impl Opener {
@@ -320,10 +361,34 @@ impl Opener {
         }
     }
 
+    fn stopped(
+        &self,
+        replica: u64,
+        log: &GroupLog,
+        machine: &Arc<dyn AnyMachine>,
+    ) -> StoppedReplica {
+        StoppedReplica {
+            replica,
+            node: self.sessions.peers().identity().node(),
+            log: log.clone(),
+            machine: Arc::clone(machine),
+            work: self.work,
+        }
+    }
+
     /// Boxed: what only this crate polls is compiled with it, all of the consensus
     /// library with it, instead of once more with each program.
     fn open<'a>(&'a self, parts: &'a Parts) -> BoxFuture<'a, io::Result<Raft>> {
-        Box::pin(self.open_core(parts))
+        Box::pin(async move {
+            let opened = self.open_core(parts).await;
+            parts
+                .failures
+                .note_open(parts.spec.group, opened.as_ref().err());
+            if opened.is_err() {
+                parts.count_panic();
+            }
+            opened
+        })
     }
 
     async fn open_core(&self, parts: &Parts) -> io::Result<Raft> {
@@ -393,13 +458,14 @@ fn watched(opener: Opener, parts: Parts, core: Arc<GroupCore>) -> Task {
 async fn supervise(opener: Opener, parts: Arc<Parts>, core: Arc<GroupCore>) {
     loop {
         follow(&core).await;
+        parts.count_panic();
         core.leadership
             .send_if_modified(|now| std::mem::take(&mut now.serving));
         if core.log.is_lost() {
             let group = parts.spec.group;
             tracing::error!(
                 group,
-                "the replica is corrupted or stale and will not be reopened"
+                "the replica has failed or is stale, and will not be reopened"
             );
             return;
         }
@@ -424,16 +490,9 @@ async fn supervise(opener: Opener, parts: Arc<Parts>, core: Arc<GroupCore>) {
                 tracing::error!(group = core.id, %error, "failed to write the first entry");
                 continue;
             }
-            let place = (core.replica, opener.sessions.peers().identity().node());
+            let stopped = opener.stopped(core.replica, &core.log, &core.machine);
             let order = &core.alone_order;
-            order
-                .carry_out(
-                    &core.log,
-                    (&core.machine, core.work),
-                    &core.participation,
-                    place,
-                )
-                .await;
+            order.carry_out(&stopped, &core.participation).await;
             match opener.open(&parts).await {
                 Ok(raft) => {
                     core.replace(raft);

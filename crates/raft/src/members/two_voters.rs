@@ -11,6 +11,7 @@ use futures_util::future::join_all;
 
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
+use crate::group::only_voter::Salvage;
 use crate::members::view::View;
 use crate::old_copy::progress::Progress;
 use crate::recovery::Survivor;
@@ -72,7 +73,9 @@ impl Blocked {
         let Self { core, view, other } = self;
         let last = core.log.state().last.map(|id| (id.leader.term, id.index));
         let has_moved_on = |it: &Survivor| it.last > last && it.voters != view.sets;
-        let mut replicas = survivors.iter().filter(|it| it.group == core.id);
+        let mut replicas = survivors
+            .iter()
+            .filter(|replica| replica.group == core.id && !replica.has_failed);
         view.nodes.get(other).is_some_and(|it| nodes.contains(it))
             && !replicas.any(|it| it.replica == *other || has_moved_on(it))
             && core.view().log_id == view.log_id
@@ -88,7 +91,7 @@ impl Blocked {
             "one of two voters is lost; continuing with the other"
         );
         let term = Progress::end_of(&self.core.log).term;
-        if let Err(error) = self.core.continue_alone(term).await {
+        if let Err(error) = self.core.continue_alone(term, Salvage::Everything).await {
             tracing::warn!(group, %error, "failed to remove the lost voter; retrying");
         }
     }

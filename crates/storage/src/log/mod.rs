@@ -413,6 +413,11 @@ impl GroupLog {
         }
     }
 
+    /// Makes a lost replica usable again, after a forced recovery has replaced its log by a checkpoint.
+    pub fn reinstate(&self) {
+        self.shared().damage.forget(self.id);
+    }
+
     /// Whether votes or entries that this replica confirmed may be lost here: it must neither vote nor lead.
     pub fn is_lost(&self) -> bool {
         self.shared().damage.is_lost(self.id)

@@ -1,0 +1,124 @@
+//! Replicas that cannot run: why they cannot, and what a forced recovery can save of them.
+//!
+//! A replica that fails to open is tried again. If one entry keeps panicking, the replica is given up like a corrupted one.
+//! Nothing of that is written to the disk, so the next start tries again, perhaps with a corrected release.
+
+use std::collections::BTreeMap;
+use std::io;
+use std::sync::Arc;
+
+use hikyaku_proto::node as wire;
+use hikyaku_proto::node::hosted_replica::Standing;
+use hikyaku_storage::GroupLog;
+use hikyaku_tasks::Mutex;
+
+use crate::consensus::codec;
+use crate::consensus::state_machine::AnyMachine;
+use crate::group::only_voter::{PANICS_MAX, Salvage, StoppedReplica};
+use crate::old_copy::progress::Progress;
+
+/// The failures of this node's replicas, by group.
+#[derive(Default)]
+pub struct Failures(Mutex<BTreeMap<u64, Failure>>);
+
+#[derive(Default)]
+struct Failure {
+    /// Why the latest attempt to open the replica has failed.
+    open_error: Option<String>,
+    /// The entry that panicked last, and how often. An open does not reset it, since the entry may be applied only later.
+    panic_index: u64,
+    panics: u32,
+    closed: Option<Arc<FailedReplica>>,
+}
+
+/// A replica that was given up and closed.
+pub struct FailedReplica {
+    /// Its last applied entry, and the members at that entry.
+    pub survivor: wire::Survivor,
+    /// The replica's id.
+    pub id: u64,
+    /// Locked during a recovery.
+    stopped: tokio::sync::Mutex<StoppedReplica>,
+}
+
+impl Failures {
+    /// Counts a panic of the machine, if it had one, and gives the replica up after too many.
+    pub fn count_panic(&self, group: u64, machine: &dyn AnyMachine, log: &GroupLog) {
+        let Some(index) = machine.panicked_at() else {
+            return;
+        };
+        let mut failures = self.0.lock();
+        let failure = failures.entry(group).or_default();
+        if failure.panic_index != index {
+            failure.panic_index = index;
+            failure.panics = 0;
+        }
+        failure.panics += 1;
+        let gives_up = failure.panics >= PANICS_MAX;
+        drop(failures);
+        if gives_up {
+            log.give_up(&format!("entry {index} panics each time it is applied"));
+        }
+    }
+
+    /// Records the outcome of an attempt to open a replica.
+    pub fn note_open(&self, group: u64, error: Option<&io::Error>) {
+        let mut failures = self.0.lock();
+        let failure = failures.entry(group).or_default();
+        failure.open_error = error.map(ToString::to_string);
+        failure.closed = None;
+    }
+
+    /// The errors of the replicas that have failed to open.
+    pub fn open_errors(&self) -> BTreeMap<u64, String> {
+        let failures = self.0.lock();
+        failures
+            .iter()
+            .filter_map(|(group, failure)| Some((*group, failure.open_error.clone()?)))
+            .collect()
+    }
+
+    /// Keeps a replica that was given up for a forced recovery. Its machine has to be retired.
+    pub fn keep(&self, group: u64, stopped: StoppedReplica) {
+        let (applied, membership) = stopped.machine.applied_state();
+        let progress = Progress {
+            last: applied.as_ref().map(codec::log_id_to_storage),
+            ..Progress::end_of(&stopped.log)
+        };
+        let failed = FailedReplica {
+            survivor: wire::Survivor {
+                progress: Some(progress.to_wire(group, stopped.replica)),
+                standing: Standing::Old.into(),
+                membership: Some(codec::membership_to_wire(membership.membership())),
+                known_term: progress.term,
+            },
+            id: stopped.replica,
+            stopped: tokio::sync::Mutex::new(stopped),
+        };
+        self.0.lock().entry(group).or_default().closed = Some(Arc::new(failed));
+    }
+
+    /// The replica of a group, if it was given up and closed.
+    pub fn closed(&self, group: u64) -> Option<Arc<FailedReplica>> {
+        self.0.lock().get(&group)?.closed.clone()
+    }
+
+    /// Forgets a replica that was dropped.
+    pub fn forget(&self, group: u64) {
+        self.0.lock().remove(&group);
+    }
+}
+
+impl FailedReplica {
+    /// Makes the replica the only voter of its group, with all that it can apply. Its owner then opens it again.
+    pub async fn continue_alone(&self, above_term: u64) -> io::Result<()> {
+        let stopped = self.stopped.lock().await;
+        if stopped.log.is_lost() {
+            stopped
+                .become_only_voter(above_term, Salvage::UpToFailure)
+                .await?;
+            stopped.log.reinstate();
+        }
+        Ok(())
+    }
+}
