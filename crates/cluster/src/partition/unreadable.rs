@@ -107,12 +107,19 @@ impl PartitionHandle {
         read: Result<B, ReadError>,
         parse: impl FnOnce(B) -> Option<T>,
     ) -> Option<T> {
-        if let Err(error) = &read {
-            tracing::debug!(partition = self.partition.0, %name, %error, "failed to read a message body");
-        }
-        let parsed = read.ok().and_then(parse);
+        let key = (name.index, name.ordinal);
+        let body = match read {
+            Ok(body) => body,
+            Err(error) => {
+                tracing::debug!(partition = self.partition.0, %name, %error, "failed to read a message body");
+                self.group.unreadable().note(key);
+                return None;
+            }
+        };
+        let parsed = parse(body);
         if parsed.is_none() {
-            self.group.unreadable().note((name.index, name.ordinal));
+            // This replica got the body empty, because it was beyond repair.
+            self.group.unreadable().note_lost(key);
         }
         parsed
     }

@@ -9,6 +9,7 @@
 use std::fmt::Debug;
 use std::io;
 use std::ops::{Bound, Range, RangeBounds};
+use std::time::Duration;
 
 use futures_util::{Stream, StreamExt, stream};
 use hikyaku_storage::{self as storage, BodyName, GroupLog, ReadError, Work};
@@ -21,6 +22,9 @@ use crate::consensus::codec;
 use crate::consensus::election_hold::ElectionHold;
 use crate::consensus::types::{Entry, LogId, TypeConfig, Vote};
 use crate::group::fetch::BodyFetcher;
+
+/// The pause before replication reads an entry again whose bodies could not be fetched.
+const UNREADABLE_PAUSE: Duration = Duration::from_secs(1);
 
 /// One group's log. Cloned freely: openraft reads from several tasks.
 #[derive(Clone)]
@@ -101,6 +105,7 @@ impl LogStore {
         max_bytes: usize,
     ) -> Result<Vec<storage::Entry>, ReadError> {
         let mut repaired = None;
+        let start = range.start;
         loop {
             let (log, range) = (self.log.clone(), range.clone());
             let read = on_disk(self.work, move || log.read_entries(range, max_bytes)).await;
@@ -113,6 +118,25 @@ impl LogStore {
                     }),
                     Some(fetcher),
                 ) if repaired != Some(entry) => (fetcher, group, entry, ordinals),
+                (
+                    Err(ReadError::Bodies {
+                        entry, ordinals, ..
+                    }),
+                    Some(_),
+                ) => {
+                    let is_lost = |ordinal: &u32| self.log.is_beyond_repair((entry, *ordinal));
+                    if start == entry.index && !ordinals.iter().all(is_lost) {
+                        // A member that is down may have the bodies. An error would stop the Raft core, and so the whole
+                        // group. After an empty result, openraft sends a heartbeat and reads again.
+                        tokio::time::sleep(UNREADABLE_PAUSE).await;
+                        return Ok(Vec::new());
+                    }
+                    let log = self.log.clone();
+                    return on_disk(self.work, move || {
+                        read_up_to_loss(&log, start, entry, max_bytes)
+                    })
+                    .await;
+                }
                 (read, _) => return read,
             };
             let names: Vec<BodyName> = ordinals.iter().map(|it| (entry, *it)).collect();
@@ -275,6 +299,28 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         }
         wait(durable).await
     }
+}
+
+/// Reads the entries before one whose damaged bodies cannot be fetched. If that entry is the first, it reads only that
+/// entry, with those bodies empty.
+fn read_up_to_loss(
+    log: &GroupLog,
+    start: u64,
+    id: storage::LogId,
+    max_bytes: usize,
+) -> Result<Vec<storage::Entry>, ReadError> {
+    if start < id.index {
+        return log.read_entries(start..id.index, max_bytes);
+    }
+    let mut entries = log.read_entries_to_apply(start..start + 1, max_bytes)?;
+    let bodies = entries.iter_mut().flat_map(|entry| &mut entry.bodies);
+    // A body that was repaired is stored apart from its entry.
+    for (ordinal, body) in (0..).zip(bodies) {
+        if body.is_empty() && !log.is_beyond_repair((id, ordinal)) {
+            *body = log.read_body(id, ordinal)?;
+        }
+    }
+    Ok(entries)
 }
 
 /// Fails if the log rejected a write at once. A flush that fails later ends the process.

@@ -132,12 +132,12 @@ impl BodyFetcher {
     }
 }
 
-/// The bodies of an answer that were asked for.
+/// The bodies of an answer that were asked for. An empty body stands for one that was beyond repair.
 fn bodies_of(bodies: Vec<wire::SnapshotBody>, asked: &[BodyName]) -> Found {
     let bodies = bodies.into_iter();
     bodies
         .filter_map(|it| Some(((log_id(it.entry?), it.ordinal), it.body)))
-        .filter(|(name, _)| asked.contains(name))
+        .filter(|(name, body)| asked.contains(name) && !body.is_empty())
         .collect()
 }
 

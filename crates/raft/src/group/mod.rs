@@ -447,30 +447,34 @@ impl<M: Machine> Group<M> {
             refused_bytes: None,
         };
         if cached {
-            for (entry, ordinal) in wanted {
+            for &(entry, ordinal) in &wanted {
                 if !read.put(log.read_body(entry, ordinal), &mut admit) {
                     break;
                 }
             }
-            return read.with_small_ones_copied();
-        }
-        log.simulate_hang(Operation::Read).await;
-        let names = wanted.clone();
-        let reader = self.disk().admit_reader().await;
-        let read = move || {
-            let _reader = reader;
-            for name in names {
-                if !read.read(&log, name, &mut admit) {
-                    break;
+        } else {
+            log.simulate_hang(Operation::Read).await;
+            let names = wanted.clone();
+            let reader = self.disk().admit_reader().await;
+            let read_all = move || {
+                let _reader = reader;
+                for name in names {
+                    if !read.read(&log, name, &mut admit) {
+                        break;
+                    }
                 }
-            }
-            (read, admit)
-        };
-        let (mut read, mut admit) = on_disk(self.core.work, read).await;
+                (read, admit)
+            };
+            (read, admit) = on_disk(self.core.work, read_all).await;
+        }
         let damaged: Vec<(LogId, u32)> = wanted
             .iter()
             .zip(&read.bodies)
-            .filter(|(_, body)| !matches!(body, Ok(_) | Err(ReadError::Gone { .. })))
+            .filter(|(_, body)| match body {
+                // No member could read the body when this replica caught up, but a read error can pass.
+                Ok((body, _)) => body.is_empty(),
+                Err(error) => !matches!(error, ReadError::Gone { .. }),
+            })
             .map(|(name, _)| *name)
             .collect();
         if !damaged.is_empty() {

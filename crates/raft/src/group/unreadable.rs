@@ -25,7 +25,7 @@ impl UnreadableBodies {
     }
 
     /// Lists a body that all other members lack too.
-    pub(crate) fn note_lost(&self, name: (u64, u32)) {
+    pub fn note_lost(&self, name: (u64, u32)) {
         self.insert(name, Some(Instant::now()));
     }
 

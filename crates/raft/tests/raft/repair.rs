@@ -311,3 +311,46 @@ async fn only_the_leader_caches_applied_bodies() {
         assert_eq!(read(member, index).await, Some(body(recent)));
     }
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_follower_catches_up_past_a_body_that_no_member_has() {
+    for needs_snapshot in [false, true] {
+        let setup = setup();
+        let disks = disks();
+        let mut members = setup.found(&disks).await;
+        leader_of(&members, 0).await;
+        setup.wires.unplug(3);
+        drop(members.pop());
+        let returning_disk = Arc::new(disks[2].crash(CrashKind::ProcessDeath));
+        let leader = &members[leader_of(&members, 0).await];
+        for number in 0..MESSAGES {
+            add_with(&leader.groups[0], 1, body(number))
+                .await
+                .expect("applied");
+        }
+        for disk in &disks[..2] {
+            flip(disk, &body(10), 100);
+        }
+        if needs_snapshot {
+            crate::snapshots::fill_until_purged(leader, 0).await;
+        }
+
+        let live = |member: &Member| {
+            member.groups[0].with_machine(|sum| Vec::from_iter(sum.live().iter().copied()))
+        };
+        let indexes = live(leader);
+        let back = setup.start(3, &returning_disk).await;
+        until("it has applied all", || live(&back) == indexes).await;
+        assert_eq!(read(&back, indexes[10]).await, Some(Bytes::new()));
+        assert_eq!(read(&back, indexes[11]).await, Some(body(11)));
+        assert_eq!(read(leader, indexes[10]).await, None);
+
+        // The leader can read the body again, as after a read error that has passed.
+        let mut corrupted = body(10).to_vec();
+        corrupted[100] ^= 1 << 2;
+        for disk in &disks[..2] {
+            flip(disk, &corrupted, 100);
+        }
+        assert_eq!(read(&back, indexes[10]).await, Some(body(10)));
+    }
+}

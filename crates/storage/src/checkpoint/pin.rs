@@ -88,6 +88,7 @@ impl SnapshotPin {
     }
 
     /// The live bodies in order, from a name on: a transfer that broke off goes on where it was.
+    /// A body that is beyond repair is empty.
     pub fn bodies(
         &self,
         from_index: u64,
@@ -98,14 +99,17 @@ impl SnapshotPin {
             .map(|(index, ordinal)| {
                 let leader = leader_at(&self.checkpoint.leaders, index).unwrap_or_default();
                 let id = LogId { leader, index };
-                Ok((
-                    id,
-                    ordinal,
-                    self.pin
-                        .engine
-                        .shared
-                        .read_body(self.pin.group, id, ordinal)?,
-                ))
+                let shared = &self.pin.engine.shared;
+                let group = self.pin.group;
+                let body = match shared.read_body(group, id, ordinal) {
+                    Err(ReadError::Damaged { .. })
+                        if shared.damage.is_beyond_repair(group, (id, ordinal)) =>
+                    {
+                        Bytes::new()
+                    }
+                    body => body?,
+                };
+                Ok((id, ordinal, body))
             })
     }
 }

@@ -111,6 +111,8 @@ struct Known {
     logged: BTreeSet<(Grade, Place)>,
     /// Sealed segments to be written anew, because something in them is damaged.
     suspect: BTreeSet<u64>,
+    /// Damaged bodies that no other replica has either.
+    beyond_repair: BTreeSet<(GroupId, BodyName)>,
 }
 
 impl Default for DamageLedger {
@@ -250,9 +252,20 @@ impl DamageLedger {
         self.repaired.add(count);
     }
 
-    /// Bodies are whole again, or needed no longer.
+    /// Bodies are whole again, or beyond repair.
     pub(crate) fn resolved(&self, group: GroupId, names: &[BodyName], repaired: bool) {
         let mut known = self.lock();
+        for name in names {
+            if repaired {
+                known.beyond_repair.remove(&(group, *name));
+            } else {
+                // A body that is forgotten here is found again by its next read.
+                if known.beyond_repair.len() >= BODIES_MAX {
+                    known.beyond_repair.clear();
+                }
+                known.beyond_repair.insert((group, *name));
+            }
+        }
         let Some(open) = known.open.bodies.get_mut(&group) else {
             return;
         };
@@ -262,6 +275,10 @@ impl DamageLedger {
         if repaired {
             self.repaired.add(gone);
         }
+    }
+
+    pub(crate) fn is_beyond_repair(&self, group: GroupId, name: BodyName) -> bool {
+        self.lock().beyond_repair.contains(&(group, name))
     }
 
     /// A new checkpoint of the group is durable.
@@ -275,6 +292,7 @@ impl DamageLedger {
     pub(crate) fn forget(&self, group: GroupId) {
         let mut known = self.lock();
         known.open.bodies.remove(&group);
+        known.beyond_repair.retain(|(other, _)| *other != group);
         known.open.checkpoints.remove(&group);
         let was_lost = known.open.lost.remove(&group).is_some();
         drop(known);

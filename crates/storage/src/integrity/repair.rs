@@ -43,7 +43,11 @@ impl Shared {
     /// line is left, the check of the replica that sent the body has to do.
     fn is_body(&self, group: GroupId, (id, ordinal): BodyName, body: &[u8]) -> bool {
         let lines = self.copies(group, id).unwrap_or_default();
-        let known = lines.iter().find_map(|copy| copy.at.body(ordinal));
+        // An empty body only stands for one that was beyond repair.
+        let known = lines
+            .iter()
+            .filter_map(|copy| copy.at.body(ordinal))
+            .find(|(_, line)| line.length > 0);
         let right = known.is_none_or(|(_, line)| {
             line.length as usize == body.len() && line.crc == crc32c::crc32c(body)
         });

@@ -325,7 +325,7 @@ impl GroupLog {
     }
 
     /// Like `read_entries`, but a damaged body is recorded as damage and returned empty. A state machine reads no bodies,
-    /// so it can apply these entries. They must never be sent to another replica.
+    /// so it can apply these entries. Another replica may get them only if those bodies are beyond repair.
     pub fn read_entries_to_apply(
         &self,
         range: Range<u64>,
@@ -399,6 +399,11 @@ impl GroupLog {
             group.unrepairable = group.unrepairable.max(highest);
         }
         self.shared().damage.resolved(self.id, names, false);
+    }
+
+    /// Whether `forget_damage` has given a body up. Other replicas then get it empty, so that they can catch up.
+    pub fn is_beyond_repair(&self, name: BodyName) -> bool {
+        self.shared().damage.is_beyond_repair(self.id, name)
     }
 
     /// Declares this replica lost, for a reason that the log cannot see: it must neither vote nor lead,

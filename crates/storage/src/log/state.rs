@@ -64,7 +64,7 @@ pub(crate) struct Group {
     pub(crate) pins: BTreeMap<u64, (LogId, usize)>,
     /// Installs under way: their bodies are named by no checkpoint yet.
     pub(crate) installs: usize,
-    /// The highest unpurged index with a body that no replica has. That entry can be neither replicated nor compacted.
+    /// The highest unpurged index with a body that no replica has. That entry cannot be compacted.
     pub(crate) unrepairable: Option<u64>,
 }
 
