@@ -64,15 +64,19 @@ impl Queue {
     }
 
     fn pass_fair_time_in(&mut self, priority: usize, now: u64) {
-        for (name, key) in self.fair[priority].flying.clone() {
-            let message = self.messages.iter().find(|message| message.name == name);
+        // The flights are in the order of the messages, so one pass finds them all.
+        let mut messages = self.messages.iter();
+        let mut ended = Vec::new();
+        self.fair[priority].flying.retain(|(name, key)| {
+            let message = messages.find(|message| message.name == *name);
             let until = message.and_then(|message| message.own_time).unwrap();
             if until <= now {
-                self.note(priority, until, &key, -1);
-                self.fair[priority]
-                    .flying
-                    .retain(|(other, _)| *other != name);
+                ended.push((until, key.clone()));
             }
+            until > now
+        });
+        for (until, key) in ended {
+            self.note(priority, until, &key, -1);
         }
         for group in &mut self.fair[priority].groups {
             if group.until().is_some_and(|until| until <= now) {
@@ -94,11 +98,12 @@ impl Queue {
         let flying: Vec<(Name, String)> = flying
             .map(|it| (it.name, it.message_group.clone()))
             .collect();
-        let before = std::mem::replace(&mut self.fair[priority].flying, flying.clone());
-        if before != flying {
+        if self.fair[priority].flying != flying {
+            let before = std::mem::replace(&mut self.fair[priority].flying, flying.clone());
+            let before = BTreeSet::from_iter(before);
+            let flying = BTreeSet::from_iter(flying);
             for (flights, others, change) in [(&before, &flying, -1), (&flying, &before, 1)] {
-                let others: BTreeSet<_> = others.iter().collect();
-                for (_, key) in flights.iter().filter(|flight| !others.contains(flight)) {
+                for (_, key) in flights.difference(others) {
                     self.note(priority, now, key, change);
                 }
             }
