@@ -58,6 +58,18 @@ pub fn lose_writes(disk: &SimDisk, image: &SimDisk, rng: &mut StdRng) -> Option<
     Some(format!("{path} is {loss:?}"))
 }
 
+/// Copies the file `extent` to an earlier image of the disk, whose log then lacks writes that `extent` records. Returns
+/// whether the image has changed.
+pub fn copy_extent(disk: &SimDisk, image: &SimDisk) -> bool {
+    match (disk.content("extent"), image.content("extent")) {
+        (Some(latest), Some(earlier)) if latest != earlier => {
+            image.replace("extent", &latest);
+            true
+        }
+        _ => false,
+    }
+}
+
 /// The segment that is being written.
 pub fn newest_segment(disk: &SimDisk) -> Option<String> {
     let is_segment = |path: &String| path.starts_with("log/") && path.ends_with(".seg");

@@ -1,38 +1,37 @@
 //! Nodes of the product on simulated disks, clocks and networks.
 //!
 //! Three or five of them bootstrap the cluster; another may join, and one of the first may leave. The seed
-//! draws their settings, a subset of the features and a subset of the faults. At the end all faults are over, and
-//! every replica of a group must have the same state.
+//! draws their settings, a subset of the features and a subset of the faults. After the faults, every group must
+//! return to full replication with equal replicas, and the status must become healthy.
 
-use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
-use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use hikyaku_chaos::history::{History, Mark, lines};
-use hikyaku_cluster_tests::forgotten_time::ForgottenTime;
+use hikyaku_chaos::history::{History, lines};
 use hikyaku_cluster_tests::replay;
 use hikyaku_metadata::Feature;
-use hikyaku_storage::{CrashKind, Operation, SimDisk};
+use hikyaku_storage::SimDisk;
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use turmoil::Sim;
 
-use super::clients::{self, DeadLetters, Spread};
-use super::faults::{Change, Fault, FaultPlan, Faults, Frequency};
-use super::machine::{Ended, Machine};
+use super::clients::{self, CLIENTS, DeadLetters, Spread};
+use super::faults::{Fault, FaultPlan, Faults, Frequency};
+use super::machine::Machine;
 use super::options::client::Client;
 use super::options::workload;
+use super::place::{LONGEST_RUN, Place};
 use super::ports::{MachineClocks, Slept};
 use super::queues::{Dialer, Kind};
+use super::replicas;
 use super::runner::{FIRED, Outcome};
-use super::site::{HOSTS, Site, Topology, host, simulation};
+use super::site::{HOSTS, Site, Topology, simulation};
+use super::status::{Health, Monitor, Stalls};
 use super::tenants::Load;
 use super::variation::{self, one_of};
-use super::{bit_rot, rare_paths, replicas};
 
 /// When set, what the replicas applied is written to this file, a command a line.
 const ENTRIES: &str = "HIKYAKU_ENTRIES";
@@ -40,17 +39,20 @@ const ENTRIES: &str = "HIKYAKU_ENTRIES";
 const MESSAGES_PER_PRODUCER: usize = 1_000;
 const PAUSE: Duration = Duration::from_millis(150);
 
-/// Of simulated time: a run that is not over by then has stopped.
-const LONGEST_RUN: Duration = Duration::from_secs(300);
-
 /// Of simulated time, after the clients' end: until the cluster is whole again.
 const MENDED_WITHIN: Duration = Duration::from_secs(120);
 
-/// Between two looks at all replicas.
-const LOOK: Duration = Duration::from_secs(2);
+/// Steps of a millisecond between two comparisons of all replicas, two requests for the status, and two checks of what
+/// is awaited.
+const COMPARISON_STEPS: u64 = 2_000;
+const STATUS_STEPS: u64 = 500;
+const WAIT_STEPS: u64 = 100;
 
-/// How long a process that ended itself stays away.
-const AWAY: Duration = Duration::from_secs(1);
+/// The share of the runs without encryption that begin with a backlog.
+const BACKLOG_SHARE: f64 = 0.4;
+
+/// The probability of each fault that excludes others.
+const EXCLUSIVE_FAULT_SHARE: f64 = 0.3;
 
 /// Wall clocks of nodes differ by up to this much, but for the one that is wrong.
 const MOST_SKEW_MS: i64 = 200;
@@ -59,47 +61,16 @@ pub const CLOCK_BOUND_MS: u64 = 2 * MOST_SKEW_MS.unsigned_abs();
 /// Far enough from the epoch for clocks to jump back.
 pub const WALL_START: Duration = Duration::from_hours(24);
 
-/// How far the wrong one jumps, and how much faster or slower it runs, in parts per million.
-const JUMP_MS: i64 = 3_600_000;
-const WALL_PPM: i64 = 50_000;
-
-/// Nodes cannot tell which of two clocks is wrong, and take a difference of up to this much for skew. A timer that spans
-/// an outage may then expire so much earlier (`docs/formats.md`, "Time").
-const ACCEPTED_SKEW_MS: u64 = 30_000;
-
-/// How long the machines sleep at the most: the checker expects that uncertain calls take effect within a
-/// minute.
-const LONGEST_SLEEP_MS: u64 = 30_000;
-
 /// Monotonic clocks run faster or slower by so much: less than what the checker allows to a timer.
 const MONOTONIC_PPM: i64 = 150;
-
-/// How long after its start a node may not know the cluster's time: faults separate it from a leader for
-/// seconds, and elections take seconds more.
-const HEARS_WITHIN: Duration = Duration::from_secs(12);
-
-/// What a full disk has left, in bytes.
-const LEFT_ON_A_FULL_DISK: u64 = 10_000;
-
-/// The bandwidth of a slow link, in bytes per second: around what the clients need.
-const SLOW_LINK: std::ops::Range<u64> = 20_000..200_000;
-
-const LONGEST_FLUSH_MS: u64 = 2_000;
-
-/// Which calls on a broken disk fail.
-const BREAKING: [Operation; 5] = [
-    Operation::Sync,
-    Operation::Write,
-    Operation::SyncDir,
-    Operation::Rename,
-    Operation::Create,
-];
 
 /// When faults begin. Elections take seconds here; the faults span several of them.
 const BEGIN_MS: std::ops::Range<u64> = 1_000..16_000;
 
-/// Each fault, and how often it happens in a run that has it.
+/// Each fault, and how often it happens in a run that has it. A fault precedes those that it excludes.
 const FAULTS: &[Frequency] = &[
+    often(Fault::MajorityDamage, 1..2, 300..1_500),
+    often(Fault::BootClocks, 1..2, 2_000..8_000),
     often(Fault::ProcessDeath, 1..3, 100..5_000),
     often(Fault::PowerCut, 1..3, 100..5_000),
     often(Fault::Restart, 1..2, 4_000..9_000),
@@ -116,6 +87,7 @@ const FAULTS: &[Frequency] = &[
     often(Fault::OldDisk, 1..2, 7_000..16_000),
     often(Fault::SlowLinks, 1..2, 2_000..8_000),
     often(Fault::SlowDisk, 1..3, 2_000..8_000),
+    often(Fault::HungDisk, 1..2, 33_000..36_000),
     often(Fault::OneWay, 1..2, 1_000..8_000),
     often(Fault::PartialConnectivity, 1..2, 1_000..8_000),
     often(Fault::LostWrites, 1..2, 200..3_000),
@@ -134,23 +106,18 @@ const fn often(
     }
 }
 
-/// The machines of a run, and what is known of them.
-struct Place {
-    machines: BTreeMap<&'static str, Arc<Machine>>,
-    site: Arc<Site>,
-    memory: ForgottenTime,
-    slept: Slept,
-    slot: clients::RecorderSlot,
-    rng: StdRng,
-    joined: bool,
-    /// Whether the wrong clock may have been within the accepted skew.
-    has_skewed_clock: bool,
-    /// The disk as it was when `LostWrites` began.
-    before_loss: Option<SimDisk>,
-    /// Each end of a process or of a network partition.
-    gone: Vec<Mark>,
-    /// The faults that the output and the history know of.
-    recorded_faults: BTreeSet<Fault>,
+/// The faults of a run, and the checks that are made between its steps.
+struct Run<'a> {
+    site: &'a Site,
+    faults: Faults,
+    place: Place,
+    monitor: Monitor,
+    stalls: Stalls,
+    /// The latest status. It is read again until it is healthy.
+    health: Health,
+    steps: u64,
+    /// How many replicas were compared with another.
+    compared: usize,
 }
 
 /// One run and what the clients saw of it.
@@ -176,7 +143,14 @@ pub fn run(
             ..topology.with_small_messages()
         };
     }
-    let site = Arc::new(variation::site(seed, topology));
+    let mut site = variation::site(seed, topology);
+    // Encrypting a backlog would take too long.
+    let has_backlog = !encrypts && rng.random_bool(BACKLOG_SHARE);
+    if has_backlog {
+        variation::draw_backlog(&mut site, &mut rng);
+    }
+    println!("{FIRED}Backlog {}", u8::from(has_backlog));
+    let site = Arc::new(site);
     let (has_topics, has_options) = (rng.random_bool(0.5), rng.random_bool(0.7));
     println!("features encryption: {encrypts}, topics: {has_topics}, options: {has_options}");
     site.tenants.set_load(Load::SendAndReceive);
@@ -207,7 +181,7 @@ pub fn run(
     Outcome::History(history)
 }
 
-/// Runs a new cluster until its clients have ended, its faults are over and its replicas agree.
+/// Runs a new cluster until its clients have ended, its faults are over and it has healed.
 pub fn under_faults(
     seed: u64,
     site: &Arc<Site>,
@@ -216,7 +190,6 @@ pub fn under_faults(
 ) -> History {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut sim = simulation(seed, LONGEST_RUN, wall_start);
-    sim.set_max_message_latency(Duration::from_millis(one_of(&mut rng, [3, 15, 15, 30])));
     let topology = site.topology;
     let servers = &HOSTS[..topology.spare() as usize];
     let slept = Slept::default();
@@ -225,301 +198,176 @@ pub fn under_faults(
         let off_ms = rng.random_range(-MOST_SKEW_MS..=MOST_SKEW_MS);
         let ppm = rng.random_range(-MONOTONIC_PPM..=MONOTONIC_PPM);
         let disk = SimDisk::new(rng.random());
+        disk.set_capacity(Some(site.volume_bytes()));
         let clocks = MachineClocks::new(off_ms, ppm, slept.clone());
         machines.insert(server, Machine::add(&mut sim, number, disk, clocks, site));
     }
     let client = Client::new(Dialer::new(servers), slept.clone(), site.operator.clone());
     let slot = start_clients(&mut sim, servers, client);
+    send_backlog(&mut sim, site, servers);
+    sim.set_max_message_latency(Duration::from_millis(one_of(&mut rng, [3, 15, 15, 30])));
     let (founders, others) = servers.split_at(topology.founders as usize);
+    let start_ms = sim.elapsed().as_millis() as u64;
     let plan = FaultPlan {
-        begin_ms: BEGIN_MS,
+        begin_ms: start_ms + BEGIN_MS.start..start_ms + BEGIN_MS.end,
         faults: &draw_faults(&mut rng, topology),
     };
-    let mut faults = Faults::of(seed, &plan, founders, others);
-    let place = RefCell::new(Place::new(
-        machines,
-        Arc::clone(site),
-        slept,
-        Arc::clone(&slot),
-        rng,
-    ));
-    let mut next_look = LOOK;
-    let mut compared = 0;
-    let mut pass = |sim: &mut Sim<'_>| {
-        let mut place = place.borrow_mut();
-        faults.apply_due(sim, |sim, server, change| place.change(sim, server, change));
-        place.watch(sim, &mut faults);
-        if sim.elapsed() >= next_look {
-            next_look = sim.elapsed() + LOOK;
-            compared += replicas::compare(&place.all());
-        }
-        faults.are_over()
+    let mut run = Run {
+        site,
+        faults: Faults::of(seed, &plan, founders, others),
+        place: Place::new(machines, Arc::clone(site), slept, Arc::clone(&slot), rng),
+        monitor: Monitor::add(&mut sim),
+        stalls: Stalls::default(),
+        health: Ok(()),
+        steps: 0,
+        compared: 0,
     };
-    clients::drive(&mut sim, &slot, |sim| {
-        pass(sim);
-    });
-    site.tenants.set_load(Load::ReceiveOnly);
-    let until = sim.elapsed() + MENDED_WITHIN;
-    loop {
-        let calm = pass(&mut sim);
-        let missing = place.borrow().missing();
-        match missing {
-            Ok(()) if calm => break,
-            Err(missing) if sim.elapsed() > until => {
-                let history = lines::kept(&clients::history(&slot));
-                panic!("not whole after {MENDED_WITHIN:?}: {missing}; {history}");
-            }
-            Ok(()) | Err(_) => {}
-        }
-        for _ in 0..100 {
-            sim.step().expect("the clients have ended");
-            pass(&mut sim);
-        }
+    clients::drive(&mut sim, &slot, |sim| run.after_step(sim));
+    println!("the clients have ended at {:?}", sim.elapsed());
+    run.expect_healing(&mut sim);
+    run.print_faults();
+    run.place.history()
+}
+
+/// Runs until the backlog is stored, on a fast network. Other requests wait, because their commands would not fit into a
+/// log entry beside a body of the backlog.
+fn send_backlog(sim: &mut Sim<'_>, site: &Site, servers: &[&'static str]) {
+    let load = site.tenants.load();
+    site.tenants.set_load(Load::Idle);
+    sim.set_max_message_latency(Duration::from_millis(1));
+    for server in servers {
+        sim.partition(CLIENTS, *server);
     }
-    let place = place.into_inner();
-    compared += replicas::compare(&place.all());
-    for (fault, times) in faults.fired() {
-        println!("{FIRED}{fault:?} {times}");
-        assert!(
-            *times == 0 || place.recorded_faults.contains(fault),
-            "{fault:?} was injected without a record, so the checker cannot allow for it"
-        );
+    while site.backlog.is_being_sent() {
+        sim.step().expect("no host fails");
     }
-    println!("{FIRED}ReplicasCompared {compared}");
-    if !topology.encrypts {
-        println!("{FIRED}Finalize {}", u8::from(site.finalize_at.is_some()));
+    for server in servers {
+        sim.repair(CLIENTS, *server);
     }
-    let mut history = clients::history(&slot);
-    // The clients' host starts with the simulation, and its recorder with it.
-    history.marks.extend(place.memory.marks());
-    history.marks.extend(place.gone);
-    if place.has_skewed_clock {
-        history.clock_bound_ms += ACCEPTED_SKEW_MS;
-    }
-    history
+    site.tenants.set_load(load);
+    println!("the clients begin at {:?}", sim.elapsed());
 }
 
 /// A subset of the faults. A small one lets the cluster get far between them, and a large one makes them overlap.
 fn draw_faults(rng: &mut StdRng, topology: Topology) -> Vec<Frequency> {
     let share = one_of(rng, [0.25, 0.5, 0.75]);
+    // With fewer replicas than nodes, replicas may move during the damage.
+    let may_damage_majority = u64::from(topology.replication) == topology.founders;
+    let mut drawn: Vec<Fault> = Vec::new();
     let mut faults = FAULTS.to_vec();
     for Frequency { fault, times, .. } in &mut faults {
+        let probability = match *fault {
+            Fault::MajorityDamage if !may_damage_majority => 0.0,
+            Fault::MajorityDamage | Fault::BootClocks => EXCLUSIVE_FAULT_SHARE,
+            _ => share,
+        };
         let is_survivable = topology.replication >= 3 || !fault.needs_intact_majority();
-        if !rng.random_bool(share) || !is_survivable {
+        let is_excluded = drawn.iter().any(|earlier| earlier.excludes(*fault));
+        if rng.random_bool(probability) && is_survivable && !is_excluded {
+            drawn.push(*fault);
+        } else {
             *times = 0..1;
         }
     }
     faults
 }
 
-impl Place {
-    fn new(
-        machines: BTreeMap<&'static str, Arc<Machine>>,
-        site: Arc<Site>,
-        slept: Slept,
-        slot: clients::RecorderSlot,
-        rng: StdRng,
-    ) -> Self {
-        let founders = &HOSTS[..site.topology.founders as usize];
-        let replication = site.topology.replication.into();
-        Self {
-            machines,
-            memory: ForgottenTime::new(founders, HEARS_WITHIN).with_replication(replication),
-            site,
-            slept,
-            slot,
-            rng,
-            joined: false,
-            has_skewed_clock: false,
-            before_loss: None,
-            gone: Vec::new(),
-            recorded_faults: BTreeSet::new(),
+impl Run<'_> {
+    /// Applies the faults and makes the checks that are due.
+    fn after_step(&mut self, sim: &mut Sim<'_>) {
+        let place = &mut self.place;
+        self.faults
+            .apply_due(sim, |sim, server, change| place.change(sim, server, change));
+        place.watch(sim, &mut self.faults);
+        self.steps += 1;
+        if self.steps.is_multiple_of(COMPARISON_STEPS) {
+            self.compared += replicas::compare(&place.all());
+        }
+        if self.steps.is_multiple_of(STATUS_STEPS) {
+            self.check_status(sim);
         }
     }
 
-    fn all(&self) -> Vec<&Machine> {
-        self.machines.values().map(|machine| &**machine).collect()
-    }
-
-    /// Now, on the clock of the history.
-    fn now(&self, sim: &Sim<'_>) -> Duration {
-        sim.elapsed() + self.slept.total()
-    }
-
-    fn leaver(&self) -> Option<u64> {
-        self.site.leaver.get().copied()
-    }
-
-    fn missing(&self) -> Result<(), String> {
-        let machines = self.machines.values();
-        let here = machines.filter(|it| self.joined || it.number() <= self.site.topology.founders);
-        let here: Vec<&Machine> = here.map(|machine| &**machine).collect();
-        if self.site.finalize_at.is_some() && self.site.finalized.get().is_none() {
-            return Err("the cluster is not finalized".to_owned());
+    fn check_status(&mut self, sim: &mut Sim<'_>) {
+        let health = self.monitor.take_response();
+        let is_stalled = self.stalls.check(sim.elapsed(), self.site, health.as_ref());
+        if let Some(health) = health {
+            self.health = health;
         }
-        replicas::missing(&here, &self.site)?;
-        self.site.tenants.all_delivered()
-    }
-
-    /// Something happens to a server; whether it does.
-    fn change(&mut self, sim: &Sim<'_>, server: &'static str, change: Change) -> bool {
-        let now = self.now(sim);
-        let machine = Arc::clone(&self.machines[server]);
-        let disk = machine.disk();
-        println!("fault {now:?} {server} {change:?}");
-        if let Change::Begins(fault) = change {
-            self.recorded_faults.insert(fault);
+        if self.place.take_new_damage() {
+            self.monitor.allow_recovery();
+            self.forget_health();
         }
-        if let Change::Ends(Fault::Cut | Fault::Hold | Fault::OneWay | Fault::PartialConnectivity) =
-            change
-        {
-            let at_us = now.as_micros() as u64;
-            self.gone.push(Mark::NodeGone { at_us });
-        }
-        match change {
-            Change::Begins(Fault::PowerCut) => machine.died(CrashKind::PowerCut),
-            Change::Begins(Fault::Restart) => {
-                self.memory.killed(server, now);
-                machine.tell_to_stop();
-            }
-            Change::Begins(Fault::Pause) => machine.clocks().stop(sim.elapsed()),
-            Change::Ends(Fault::Pause) => machine.clocks().go_on(),
-            Change::Begins(Fault::WallClock) => {
-                let by_ms = self.rng.random_range(-JUMP_MS..=JUMP_MS);
-                let ppm = self.rng.random_range(-WALL_PPM..=WALL_PPM);
-                let off_ms = machine.clocks().jump(sim.elapsed(), by_ms, ppm);
-                let drift_ms = LONGEST_RUN.as_secs() * ppm.unsigned_abs() / 1_000;
-                self.has_skewed_clock |= off_ms.unsigned_abs() <= ACCEPTED_SKEW_MS + drift_ms;
-            }
-            Change::Begins(Fault::Sleep) => {
-                let Some(recorder) = self.slot.get() else {
-                    return false;
-                };
-                let by = Duration::from_millis(self.rng.random_range(0..LONGEST_SLEEP_MS));
-                self.slept.add(by);
-                recorder.sleep(by);
-            }
-            Change::Begins(Fault::FullDisk) => {
-                let left = self.rng.random_range(0..LEFT_ON_A_FULL_DISK);
-                disk.set_capacity(Some(disk.used_bytes() + left));
-            }
-            Change::Ends(Fault::FullDisk) => disk.set_capacity(None),
-            Change::Begins(Fault::BrokenDisk) => disk.inject(hikyaku_storage::Fault {
-                operation: BREAKING[self.rng.random_range(0..BREAKING.len())],
-                after: self.rng.random_range(0..10),
-                error: io::ErrorKind::Other,
-            }),
-            Change::Begins(Fault::BitRot) => {
-                let Some(flipped) = bit_rot::flip(&disk, &mut self.rng) else {
-                    return false;
-                };
-                println!("fault {now:?} {server} {flipped}");
-            }
-            Change::Begins(Fault::OldDisk) => machine.take_image(),
-            Change::Ends(Fault::OldDisk) => machine.put_back_image(),
-            Change::Begins(Fault::LostWrites) => self.before_loss = Some(disk.image()),
-            // After a power cut, the loss of the last second may be undetectable.
-            Change::Ends(Fault::LostWrites) if machine.node().is_some() => {
-                machine.died(CrashKind::ProcessDeath);
-                let image = self.before_loss.take().expect("the fault has begun");
-                let lost = bit_rot::lose_writes(&machine.disk(), &image, &mut self.rng);
-                println!("fault {now:?} {server} {lost:?}");
-            }
-            Change::Begins(Fault::SlowDisk) => {
-                let flush_ms = self.rng.random_range(1..=LONGEST_FLUSH_MS);
-                disk.set_flush_time(Duration::from_millis(flush_ms));
-            }
-            Change::Ends(Fault::SlowDisk) => disk.set_flush_time(Duration::ZERO),
-            Change::Begins(Fault::SlowLinks) => {
-                let bytes_per_second = self.rng.random_range(SLOW_LINK);
-                self.set_bandwidth(machine.number(), Some(bytes_per_second));
-            }
-            Change::Ends(Fault::SlowLinks) => self.set_bandwidth(machine.number(), None),
-            Change::Begins(Fault::OneWay) => {
-                let inbound: bool = self.rng.random();
-                self.set_blocked(machine.number(), |_| (inbound, !inbound));
-            }
-            Change::Begins(Fault::PartialConnectivity) => {
-                self.set_blocked(machine.number(), |rng| rng.random())
-            }
-            Change::Ends(Fault::OneWay | Fault::PartialConnectivity) => {
-                self.set_blocked(machine.number(), |_| (false, false))
-            }
-            Change::Begins(Fault::AimedCrash) => {
-                println!("fault {now:?} at {}", rare_paths::aim_crash(&mut self.rng));
-            }
-            Change::Ends(Fault::AimedCrash) => rare_paths::end_oldest_aim(),
-            Change::Begins(Fault::Join) => return self.join(now),
-            Change::Begins(Fault::Leave) if self.leaver().is_none() => {
-                // Enough nodes for all replicas must be left.
-                self.join(now);
-                self.memory.killed(server, now);
-                self.site.leaver.get_or_init(|| machine.number());
-            }
-            Change::Killed => self.killed(server, CrashKind::ProcessDeath, now),
-            Change::Started => self.memory.started(server, now),
-            Change::Begins(_) | Change::Ends(_) => {}
-        }
-        true
-    }
-
-    fn set_bandwidth(&self, machine: u64, bytes_per_second: Option<u64>) {
-        for other in 1..=self.site.topology.spare() {
-            self.site
-                .links
-                .set_bandwidth(machine, other, bytes_per_second);
+        if is_stalled || self.health.is_err() {
+            self.monitor.request(sim, &self.place);
         }
     }
 
-    /// `blocks` decides for each other machine whether connections from it, and to it, are blocked.
-    fn set_blocked(&mut self, machine: u64, blocks: impl Fn(&mut StdRng) -> (bool, bool)) {
-        for other in (1..=self.site.topology.spare()).filter(|it| *it != machine) {
-            let (inbound, outbound) = blocks(&mut self.rng);
-            self.site.links.set_blocked(other, machine, inbound);
-            self.site.links.set_blocked(machine, other, outbound);
-        }
+    fn forget_health(&mut self) {
+        self.monitor.take_response();
+        self.health = Err("no status was read".to_owned());
     }
 
-    fn join(&mut self, now: Duration) -> bool {
-        let joins = !self.joined;
-        if joins {
-            self.joined = true;
-            let spare = host(self.site.topology.spare());
-            self.memory.joined(spare, now);
-            self.machines[spare].admit();
-        }
-        joins
+    /// The backlog stays on the volumes until the status is healthy.
+    fn expect_healing(&mut self, sim: &mut Sim<'_>) {
+        self.site.tenants.set_load(Load::ReceiveOnly);
+        self.wait(sim, "end of the faults", |run| {
+            let are_over = run.faults.are_over();
+            are_over
+                .then_some(())
+                .ok_or("a process keeps ending".to_owned())
+        });
+        self.forget_health();
+        self.wait(sim, "full replication", |run| run.place.missing());
+        self.compared += replicas::compare(&self.place.all());
+        self.forget_health();
+        self.wait(sim, "healthy status", |run| run.health.clone());
+        let machines = self.place.all().into_iter();
+        let used: Vec<u64> = machines
+            .map(|machine| machine.disk().used_bytes())
+            .collect();
+        println!(
+            "volumes hold {used:?} of {} bytes",
+            self.site.volume_bytes()
+        );
+        self.site.backlog.release();
+        self.wait(sim, "delivery of the backlog", |run| {
+            run.site.backlog.all_delivered()
+        });
     }
 
-    fn killed(&mut self, server: &'static str, crash: CrashKind, now: Duration) {
-        self.memory.killed(server, now);
-        let at_us = now.as_micros() as u64;
-        self.gone.push(Mark::NodeGone { at_us });
-        self.machines[server].died(crash);
-    }
-
-    /// Looks for processes that ended, or that a disk has ended.
-    fn watch(&mut self, sim: &mut Sim<'_>, faults: &mut Faults) {
-        let now = self.now(sim);
-        let servers: Vec<&'static str> = self.machines.keys().copied().collect();
-        for server in servers {
-            let machine = Arc::clone(&self.machines[server]);
-            let aborted = machine.disk().aborted();
-            let ended = machine.take_end();
-            if aborted.is_none() && ended.is_none() {
-                continue;
+    /// Runs until `check` passes.
+    fn wait(&mut self, sim: &mut Sim<'_>, what: &str, check: impl Fn(&Self) -> Result<(), String>) {
+        let until = sim.elapsed() + MENDED_WITHIN;
+        while let Err(missing) = check(self) {
+            assert!(
+                sim.elapsed() <= until,
+                "no {what} after {MENDED_WITHIN:?}: {missing}; the status is {:?}; {}",
+                self.health,
+                lines::kept(&self.place.history())
+            );
+            for _ in 0..WAIT_STEPS {
+                sim.step().expect("the clients have ended");
+                self.after_step(sim);
             }
-            let crash = if aborted.is_some() && self.rng.random_bool(0.5) {
-                CrashKind::PowerCut
-            } else {
-                CrashKind::ProcessDeath
-            };
-            println!("fault {now:?} {server} ended: {aborted:?} {ended:?} {crash:?}");
-            sim.crash(server);
-            self.killed(server, crash, now);
-            if ended != Some(Ended::Left) {
-                faults.start_again(server, sim.elapsed() + AWAY);
-            }
+        }
+        println!("{what} at {:?}", sim.elapsed());
+    }
+
+    fn print_faults(&self) {
+        for (fault, times) in self.faults.fired() {
+            println!("{FIRED}{fault:?} {times}");
+            assert!(
+                *times == 0 || self.place.has_recorded(*fault),
+                "{fault:?} was injected without a record, so the checker cannot allow for it"
+            );
+        }
+        println!("{FIRED}ReplicasCompared {}", self.compared);
+        if !self.site.topology.encrypts {
+            println!(
+                "{FIRED}Finalize {}",
+                u8::from(self.site.finalize_at.is_some())
+            );
         }
     }
 }

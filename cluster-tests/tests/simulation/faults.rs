@@ -41,8 +41,8 @@ pub enum Fault {
     FullDisk,
     /// A call on a server's disk fails, and its process ends.
     BrokenDisk,
-    /// A bit on a server's disk flips. It is always the same server: damage on a majority cannot be
-    /// repaired.
+    /// A bit on a server's disk flips. It is always the same server: on a majority, it could destroy every copy
+    /// of an entry.
     BitRot,
     /// Another server joins the cluster.
     Join,
@@ -63,23 +63,45 @@ pub enum Fault {
     LostWrites,
     /// The next server to reach a certain step of a checkpoint, a snapshot or the like crashes there.
     AimedCrash,
+    /// All servers are killed, and most or all logs lose what was written during the fault, while `extent` keeps it. The
+    /// servers are cut off from each other during the fault, so the lost writes hold no last copy of an acknowledged
+    /// entry. The servers cannot know that, and the checker allows no loss.
+    MajorityDamage,
+    /// All servers are killed, and start with wall clocks that are far ahead until the fault ends.
+    BootClocks,
+    /// A server's reads, flushes or both hang for longer than every timeout, also across restarts. It is the same server
+    /// as for `BitRot`.
+    HungDisk,
 }
 
 impl Fault {
     /// Whether the guarantees hold under it only with at least three replicas: a majority must keep its data, or the time.
     pub fn needs_intact_majority(self) -> bool {
+        self.harms_volume() || self == Self::WallClock
+    }
+
+    /// Whether a run with this fault omits the other, because the guarantees do not cover both together.
+    pub fn excludes(self, other: Self) -> bool {
+        match self {
+            Self::MajorityDamage => {
+                other.harms_volume() || matches!(other, Self::Join | Self::Leave | Self::WallClock)
+            }
+            Self::BootClocks => other == Self::WallClock,
+            _ => false,
+        }
+    }
+
+    /// All such faults of a run happen to the same server.
+    fn harms_volume(self) -> bool {
         matches!(
             self,
-            Self::WallClock | Self::BitRot | Self::OldDisk | Self::LostWrites
+            Self::BitRot | Self::OldDisk | Self::LostWrites | Self::HungDisk
         )
     }
 
     /// Whether it always happens to the same server within a run.
     fn has_one_victim(self) -> bool {
-        matches!(
-            self,
-            Self::WallClock | Self::BitRot | Self::Leave | Self::OldDisk | Self::LostWrites
-        )
+        self.harms_volume() || matches!(self, Self::WallClock | Self::Leave)
     }
 }
 
@@ -184,7 +206,7 @@ impl Faults {
         {
             fired.insert(*fault, 0);
             let mut victim = servers[rng.random_range(0..servers.len())];
-            if matches!(fault, Fault::BitRot | Fault::OldDisk | Fault::LostWrites) {
+            if fault.harms_volume() {
                 victim = *loses_records.get_or_insert(victim);
             }
             for _ in 0..rng.random_range(times.clone()) {
@@ -310,6 +332,11 @@ impl Faults {
             }
             _ => changed(sim, server, Change::Begins(fault)),
         };
+        match fault {
+            Fault::MajorityDamage if fires => self.peer_links(sim, |link| link.cuts += 1),
+            Fault::BootClocks if fires => self.restart_all(sim, changed),
+            _ => {}
+        }
         self.note(fault, fires);
     }
 
@@ -330,14 +357,51 @@ impl Faults {
                 start(sim, server, changed);
             }
             Fault::Pause => self.all_links(sim, server, |link| link.holds -= 1),
-            // A server that is down already is started again by the fault that stopped it.
-            Fault::OldDisk | Fault::LostWrites if sim.is_host_running(server) => {
-                self.stopping.remove(server);
-                sim.crash(server);
-                changed(sim, server, Change::Killed);
-                start(sim, server, changed);
+            Fault::OldDisk | Fault::LostWrites => self.restart(sim, server, changed),
+            Fault::MajorityDamage if self.fired[&fault] > 0 => {
+                self.restart_all(sim, changed);
+                self.peer_links(sim, |link| link.cuts -= 1);
             }
             _ => {}
+        }
+    }
+
+    /// Kills a server and starts it at once. A server that is down already is started by the fault that stopped it.
+    fn restart(
+        &mut self,
+        sim: &mut Sim<'_>,
+        server: &'static str,
+        changed: &mut impl FnMut(&mut Sim<'_>, &'static str, Change) -> bool,
+    ) {
+        if sim.is_host_running(server) {
+            self.stopping.remove(server);
+            sim.crash(server);
+            changed(sim, server, Change::Killed);
+            start(sim, server, changed);
+        }
+    }
+
+    fn restart_all(
+        &mut self,
+        sim: &mut Sim<'_>,
+        changed: &mut impl FnMut(&mut Sim<'_>, &'static str, Change) -> bool,
+    ) {
+        for server in self.servers() {
+            self.restart(sim, server, changed);
+        }
+    }
+
+    fn servers(&self) -> Vec<&'static str> {
+        let hosts = self.hosts.iter().copied();
+        hosts.filter(|host| *host != CLIENTS).collect()
+    }
+
+    fn peer_links(&mut self, sim: &Sim<'_>, change: impl Fn(&mut Link)) {
+        let mut servers = self.servers();
+        while let Some(one) = servers.pop() {
+            for other in &servers {
+                self.link(sim, one, other, &change);
+            }
         }
     }
 

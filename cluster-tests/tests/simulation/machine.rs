@@ -193,8 +193,13 @@ impl Machine {
         if let Some(image) = lock(&self.image).take() {
             // It may have been full at that time.
             image.set_capacity(None);
-            *lock(&self.disk) = Arc::new(image);
+            self.replace_disk(image);
         }
+    }
+
+    /// Gives the next process another disk; the process that runs is to be killed.
+    pub fn replace_disk(&self, disk: SimDisk) {
+        *lock(&self.disk) = Arc::new(disk);
     }
 
     /// The process has ended in a crash; the next one finds what the crash left on the disk.
@@ -267,6 +272,7 @@ impl Machine {
         () = self.dismiss(&node) => {}
         () = self.finalize(&node) => {}
         () = self.site.tenants.run(&node) => {}
+        () = Box::pin(self.site.backlog.run(&node)) => {}
         () = self.site.operator.serve(&gateway) => {}
         () = run_jobs => {}
         }

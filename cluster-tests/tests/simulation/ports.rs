@@ -85,17 +85,37 @@ impl Listener for ClientListener {
 
 /// How long all machines have slept, together. Their clocks count it; nothing else of the simulation does.
 #[derive(Clone, Default)]
-pub struct Slept(Arc<Mutex<Duration>>);
+pub struct Slept {
+    total: Arc<Mutex<Duration>>,
+    counted_from: Arc<Mutex<Duration>>,
+}
 
 impl Slept {
     /// All machines sleep for so long.
     pub fn add(&self, by: Duration) {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner) += by;
+        *self.total.lock().unwrap_or_else(PoisonError::into_inner) += by;
+    }
+
+    /// Records that the machines seem to have been off for long. Log time does not count such an outage, so it may
+    /// have stood still at any time before `until`.
+    pub fn set_apparent_outage(&self, until: Duration) {
+        *self
+            .counted_from
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = until;
+    }
+
+    /// From when timers certainly run. It is zero without an apparent outage.
+    pub fn counted_from(&self) -> Duration {
+        *self
+            .counted_from
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// In all, since the beginning.
     pub fn total(&self) -> Duration {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.total.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

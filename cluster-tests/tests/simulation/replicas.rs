@@ -8,36 +8,38 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hikyaku_cluster::Node;
-use hikyaku_metadata::{GroupKey, NodeState, Role};
+use hikyaku_metadata::{Feature, GroupKey, NodeState, Role};
 use hikyaku_queue::Outboxes;
 use hikyaku_raft::Machine as _;
 
 use super::machine::Machine;
 use super::site::Site;
 
-/// What a replica has applied, and the state that it has by that.
-type States = BTreeMap<u64, Vec<u8>>;
-
-/// The states of the replicas of each group, by the index that is applied.
-fn states(nodes: &[Arc<Node>]) -> BTreeMap<GroupKey, Vec<(u64, Vec<u8>)>> {
-    let mut all: BTreeMap<GroupKey, Vec<(u64, Vec<u8>)>> = BTreeMap::new();
-    for node in nodes {
-        if let Some(group) = node.control().route().replica() {
-            let index = group.watch_applied().borrow().index;
-            let state = group.with_machine(|machine| machine.encode());
-            all.entry(GroupKey::Metadata)
-                .or_default()
-                .push((index, state));
-        }
-        for handle in node.partitions() {
-            let group = handle.group();
-            let index = handle.applied_index();
-            let state = group.with_machine(|machine| machine.encode());
-            let key = GroupKey::Partition(handle.partition());
-            all.entry(key).or_default().push((index, state));
-        }
+/// The replicas of a node, each with the index that it has applied.
+fn applied_indexes(node: &Node) -> Vec<(GroupKey, u64)> {
+    let mut indexes = Vec::new();
+    if let Some(group) = node.control().route().replica() {
+        indexes.push((GroupKey::Metadata, group.watch_applied().borrow().index));
     }
-    all
+    for handle in node.partitions() {
+        indexes.push((
+            GroupKey::Partition(handle.partition()),
+            handle.applied_index(),
+        ));
+    }
+    indexes
+}
+
+fn encoded_state(node: &Node, group: GroupKey) -> Option<Vec<u8>> {
+    let GroupKey::Partition(partition) = group else {
+        let replica = node.control().route().replica()?;
+        return Some(replica.with_machine(|machine| machine.encode()));
+    };
+    let handle = node
+        .partitions()
+        .into_iter()
+        .find(|handle| handle.partition() == partition)?;
+    Some(handle.group().with_machine(|machine| machine.encode()))
 }
 
 /// Looks at all replicas; gives how many pairs could be compared.
@@ -45,20 +47,54 @@ fn states(nodes: &[Arc<Node>]) -> BTreeMap<GroupKey, Vec<(u64, Vec<u8>)>> {
 /// # Panics
 /// When two of them differ that applied the same entries.
 pub fn compare(machines: &[&Machine]) -> usize {
-    let nodes: Vec<Arc<Node>> = machines.iter().filter_map(|it| it.node()).collect();
+    let mut by_index: BTreeMap<(GroupKey, u64), Vec<Arc<Node>>> = BTreeMap::new();
+    for node in machines.iter().filter_map(|machine| machine.node()) {
+        for applied in applied_indexes(&node) {
+            by_index.entry(applied).or_default().push(Arc::clone(&node));
+        }
+    }
+    by_index.retain(|_, nodes| nodes.len() > 1);
     let mut compared = 0;
-    for (group, replicas) in states(&nodes) {
-        let mut known = States::new();
-        for (index, state) in replicas {
-            let first = known.entry(index).or_insert_with(|| state.clone());
-            compared += usize::from(*first == state);
+    for ((group, index), nodes) in by_index {
+        let first = encoded_state(&nodes[0], group).expect("the node has a replica");
+        for node in &nodes[1..] {
             assert!(
-                *first == state,
+                encoded_state(node, group).as_ref() == Some(&first),
                 "replicas of {group} that applied {index} entries differ"
             );
+            compared += 1;
         }
     }
     compared
+}
+
+/// Whether the bootstrap is over: a running node knows of all voters of every group.
+pub fn is_established(machines: &[&Machine], site: &Site) -> bool {
+    let mut nodes = machines.iter().filter_map(|machine| machine.node());
+    nodes.any(|node| {
+        let complete = node.catalogue().groups().into_values().filter(|replicas| {
+            let members = replicas.members.values();
+            let voters =
+                members.filter(|member| matches!(member.role, Role::Voter | Role::Leaving));
+            voters.count() >= usize::from(site.topology.replication)
+        });
+        complete.count() > site.config.cluster.partitions as usize
+    })
+}
+
+/// Whether every partition has logged a format level at which a long outage is held.
+pub fn holds_outages(machines: &[&Machine], site: &Site) -> bool {
+    let nodes = machines.iter().filter_map(|machine| machine.node());
+    let mut partitions = BTreeSet::new();
+    for handle in nodes.flat_map(|node| node.partitions()) {
+        let level = handle
+            .group()
+            .with_machine(|machine| machine.0.format_level());
+        if level.supports(Feature::HeldOutages) {
+            partitions.insert(handle.partition());
+        }
+    }
+    partitions.len() == site.config.cluster.partitions as usize
 }
 
 /// The readable bodies of a node's messages, by partition, log index and ordinal.
@@ -110,7 +146,10 @@ pub fn missing(machines: &[&Machine], site: &Site) -> Result<(), String> {
             return Err(format!("{items} items wait in {:?}", handle.partition()));
         }
     }
-    let states = states(&nodes);
+    let indexes: Vec<_> = nodes
+        .iter()
+        .flat_map(|node| applied_indexes(node))
+        .collect();
     let wanted = nodes.len().min(site.topology.replication.into());
     for (group, replicas) in known.catalogue().groups() {
         let voting = |role: Role| matches!(role, Role::Voter);
@@ -119,8 +158,8 @@ pub fn missing(machines: &[&Machine], site: &Site) -> Result<(), String> {
         if !settled || members.len() != wanted || left.is_some_and(|left| members.contains(&left)) {
             return Err(format!("{group} is on {:?}", replicas.members));
         }
-        let here = states.get(&group).map_or(&[][..], Vec::as_slice);
-        let applied: Vec<u64> = here.iter().map(|(index, _)| *index).collect();
+        let here = indexes.iter().filter(|(other, _)| *other == group);
+        let applied: Vec<u64> = here.map(|(_, index)| *index).collect();
         if applied.len() != wanted || applied.windows(2).any(|pair| pair[0] != pair[1]) {
             return Err(format!("{group} has applied {applied:?}"));
         }

@@ -13,6 +13,7 @@ use tempfile::NamedTempFile;
 use turmoil::Sim;
 
 use super::access_keys;
+use super::backlog::Backlog;
 use super::endpoints::{DESCRIPTORS, Endpoints};
 use super::issuer::Issuer;
 use super::links::Links;
@@ -64,6 +65,7 @@ pub struct Site {
     pub endpoints: Endpoints,
     pub issuer: Arc<Issuer>,
     pub tenants: Tenants,
+    pub backlog: Backlog,
     pub operator: Operator,
     /// What replicas have applied.
     pub applied: AppliedEntries,
@@ -129,6 +131,7 @@ impl Site {
             endpoints: Endpoints::default(),
             issuer: Arc::default(),
             tenants: Tenants::default(),
+            backlog: Backlog::default(),
             operator: Operator::new(),
             applied: AppliedEntries::default(),
             leaver: OnceLock::new(),
@@ -147,6 +150,11 @@ impl Site {
             config.cluster.advertise = Some(peer_address(number));
         }
         config
+    }
+
+    /// The capacity of each volume in a run with random faults.
+    pub fn volume_bytes(&self) -> u64 {
+        self.backlog.volume_bytes(self.config.storage.segment_bytes)
     }
 
     /// Waits for the finalization, if the cluster started without this feature.

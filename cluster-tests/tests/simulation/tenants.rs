@@ -61,6 +61,21 @@ impl Tenants {
         self.ledger().load = load;
     }
 
+    pub fn load(&self) -> Load {
+        self.ledger().load
+    }
+
+    /// How many messages a queue has delivered; `None` if it has no message left and the probes send none.
+    pub fn deliveries_while_busy(&self, (tenant, name): Queue<'_>) -> Option<usize> {
+        let ledger = self.ledger();
+        // A label ends with a number, and the colon follows the digits.
+        let labels = format!("{tenant}/{name}/0")..format!("{tenant}/{name}/:");
+        let mut acknowledged = ledger.acknowledged.range(labels.clone());
+        let is_busy = ledger.load == Load::SendAndReceive
+            || acknowledged.any(|label| !ledger.delivered.contains(label));
+        is_busy.then(|| ledger.delivered.range(labels).count())
+    }
+
     /// Checks that on each queue, through each of these machines, a probe has succeeded that began after `since`.
     pub fn progressed(&self, machines: &[u64], since: Duration) -> Result<(), String> {
         let ledger = self.ledger();
@@ -178,9 +193,14 @@ impl Tenants {
     /// # Panics
     /// When a message was sent by another tenant or to another queue.
     pub async fn receive(&self, node: &Node, queue: Queue<'_>) -> Option<usize> {
+        self.receive_up_to(node, queue, 10).await
+    }
+
+    /// The same with a batch of at most `max` messages.
+    pub async fn receive_up_to(&self, node: &Node, queue: Queue<'_>, max: u16) -> Option<usize> {
         let record = find(node, queue).await?;
         let request = ReceiveRequest {
-            max: 10,
+            max,
             visibility_timeout_ms: Some(VISIBILITY_TIMEOUT_MS),
             attempt_id: None,
             wait: Duration::ZERO,

@@ -10,6 +10,7 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
+use super::backlog::{Backlog, FILL_TIME, WORKING_BYTES};
 use super::site::{Site, Topology};
 
 /// When the operator begins to finalize: within the faults.
@@ -48,6 +49,21 @@ pub fn site(seed: u64, topology: Topology) -> Site {
     println!("settings {:?}", config.raft);
     println!("settings {:?}", config.storage);
     site
+}
+
+/// Lets a backlog fill up to 80 % of a volume.
+pub fn draw_backlog(site: &mut Site, rng: &mut StdRng) {
+    let percent = one_of(rng, [50, 50, 60, 80]);
+    site.backlog = Backlog::filling(percent);
+    site.finalize_at = site.finalize_at.map(|at| at + FILL_TIME);
+    let config = &mut site.config;
+    config.storage.min_free_bytes = WORKING_BYTES / 16;
+    // Each scrub reads the whole backlog.
+    config.storage.scrub_pause_ms = config.storage.scrub_pause_ms.max(10_000);
+    // At the lowest rate of other runs, a snapshot would take minutes.
+    let rate = &mut config.raft.snapshot_bytes_per_second;
+    *rate = (*rate).max(8 << 20);
+    println!("settings backlog: {percent} %, snapshot_bytes_per_second: {rate}");
 }
 
 fn draw_cluster(config: &mut Config, rng: &mut StdRng) {

@@ -28,9 +28,9 @@ pub async fn run(mut client: Client, series: usize, mut rng: StdRng) -> Vec<Expe
             .ok()
             .map(|_| client.now());
         if let Some(previous) = expected.last_mut()
-            && previous
-                .acknowledged
-                .is_some_and(|sent| began < sent + QUIET_PERIOD + TOLERANCE)
+            && previous.acknowledged.is_some_and(|sent| {
+                began < sent.max(client.slept.counted_from()) + QUIET_PERIOD + TOLERANCE
+            })
         {
             previous.acknowledged = acknowledged;
             previous.count = match acknowledged {

@@ -21,6 +21,8 @@ const DEFAULT_PRIORITY: u8 = 1;
 pub struct Ledger {
     /// How far the cluster's clocks may be from the true time.
     tolerance: Duration,
+    /// Before this time, a time to live may have stood still.
+    pub counted_from: Duration,
     /// Whether expired messages are deleted, and not moved.
     drops: bool,
     /// A time to live up to this long may end before the message is received.
@@ -66,6 +68,7 @@ impl Ledger {
     pub fn new(tolerance: Duration, drops: bool) -> Self {
         Self {
             tolerance,
+            counted_from: Duration::ZERO,
             drops,
             expiring_ttl_seconds_max: SHORT_TTL_SECONDS,
             messages: BTreeMap::new(),
@@ -183,7 +186,7 @@ impl Ledger {
         );
         if let Some((at, lifetime)) = record.acknowledged_at.zip(record.lifetime()) {
             assert!(
-                call.start <= at + lifetime + self.tolerance,
+                call.start <= at.max(self.counted_from) + lifetime + self.tolerance,
                 "delivered after its time to live, in {call:?}: {record:?}"
             );
         }

@@ -74,6 +74,7 @@ impl TimedQueue {
         let Ok(messages) = client.receive(&self.url, max).await else {
             return self.ledger().receive_failed(client.now());
         };
+        self.ledger().counted_from = client.slept.counted_from();
         self.ledger().received(&messages, &(start..client.now()));
         let (released, deleted): (Vec<_>, Vec<_>) = messages.into_iter().partition(is_released);
         deleted

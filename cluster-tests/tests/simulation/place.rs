@@ -1,0 +1,420 @@
+//! Applies random faults to the machines of a run, and records what the history checker must know of them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::io;
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_chaos::history::{History, Mark};
+use hikyaku_cluster_tests::forgotten_time::ForgottenTime;
+use hikyaku_storage::{CrashKind, Hang, Operation, SimDisk};
+use rand::RngExt;
+use rand::rngs::StdRng;
+use rand::seq::SliceRandom;
+use turmoil::Sim;
+
+use super::faults::{Change, Fault, Faults};
+use super::machine::{Ended, Machine};
+use super::ports::Slept;
+use super::site::{HOSTS, Site, host};
+use super::variation::one_of;
+use super::{bit_rot, clients, rare_paths, replicas};
+
+/// Of simulated time: a run that is not over by then has stopped.
+pub const LONGEST_RUN: Duration = Duration::from_secs(300);
+
+/// How long a process that ended itself stays away.
+const AWAY: Duration = Duration::from_secs(1);
+
+/// How far the wrong clock jumps, and how much faster or slower it runs, in parts per million.
+const JUMP_MS: i64 = 3_600_000;
+const WALL_PPM: i64 = 50_000;
+
+/// Nodes cannot tell which of two clocks is wrong, and take a difference of up to this much for skew. A timer that spans
+/// an outage may then expire so much earlier (`docs/formats.md`, "Time").
+const ACCEPTED_SKEW_MS: u64 = 30_000;
+
+/// How long the machines sleep at the most: the checker expects that uncertain calls take effect within a
+/// minute.
+const LONGEST_SLEEP_MS: u64 = 30_000;
+
+/// How long after its start a node may not know the cluster's time: faults separate it from a leader for
+/// seconds, and elections take seconds more.
+const HEARS_WITHIN: Duration = Duration::from_secs(12);
+
+/// How long after their correction a new leader may still act on the wrong clocks.
+const READS_CLOCKS_WITHIN: Duration = Duration::from_secs(2);
+
+/// What a full disk has left, in bytes.
+const LEFT_ON_A_FULL_DISK: u64 = 10_000;
+
+/// The bandwidth of a slow link, in bytes per second: around what the clients need.
+const SLOW_LINK: std::ops::Range<u64> = 20_000..200_000;
+
+const LONGEST_FLUSH_MS: u64 = 2_000;
+
+/// Which calls on a broken disk fail.
+const BREAKING: [Operation; 5] = [
+    Operation::Sync,
+    Operation::Write,
+    Operation::SyncDir,
+    Operation::Rename,
+    Operation::Create,
+];
+
+/// How far all clocks are ahead at a boot: from 20 minutes, which is a long outage, to beyond the retention of messages.
+const BOOT_AHEAD_MS: [i64; 3] = [20 * 60_000, 9 * 3_600_000, 30 * 86_400_000];
+
+/// The machines of a run, and what is known of them.
+pub struct Place {
+    machines: BTreeMap<&'static str, Arc<Machine>>,
+    site: Arc<Site>,
+    memory: ForgottenTime,
+    slept: Slept,
+    slot: clients::RecorderSlot,
+    rng: StdRng,
+    joined: bool,
+    /// Whether the wrong clock may have been within the accepted skew.
+    has_skewed_clock: bool,
+    /// The disk as it was when `LostWrites` began.
+    before_loss: Option<SimDisk>,
+    /// The disks as they were when `MajorityDamage` began, by server.
+    before_damage: BTreeMap<&'static str, SimDisk>,
+    /// How far `BootClocks` has set all clocks ahead.
+    boot_ahead_ms: i64,
+    /// Whether `MajorityDamage` has ended since this was last asked.
+    has_new_damage: bool,
+    /// The disks that hang, by server.
+    hangs: BTreeMap<&'static str, Hang>,
+    failed_disks: BTreeSet<u64>,
+    /// Each end of a process or of a network partition.
+    gone: Vec<Mark>,
+    /// The faults that the output and the history know of.
+    recorded_faults: BTreeSet<Fault>,
+}
+
+impl Place {
+    pub fn new(
+        machines: BTreeMap<&'static str, Arc<Machine>>,
+        site: Arc<Site>,
+        slept: Slept,
+        slot: clients::RecorderSlot,
+        rng: StdRng,
+    ) -> Self {
+        let founders = &HOSTS[..site.topology.founders as usize];
+        let replication = site.topology.replication.into();
+        Self {
+            machines,
+            memory: ForgottenTime::new(founders, HEARS_WITHIN).with_replication(replication),
+            site,
+            slept,
+            slot,
+            rng,
+            joined: false,
+            has_skewed_clock: false,
+            before_loss: None,
+            before_damage: BTreeMap::new(),
+            boot_ahead_ms: 0,
+            has_new_damage: false,
+            hangs: BTreeMap::new(),
+            failed_disks: BTreeSet::new(),
+            gone: Vec::new(),
+            recorded_faults: BTreeSet::new(),
+        }
+    }
+
+    pub fn all(&self) -> Vec<&Machine> {
+        self.machines.values().map(|machine| &**machine).collect()
+    }
+
+    /// Now, on the clock of the history.
+    fn now(&self, sim: &Sim<'_>) -> Duration {
+        sim.elapsed() + self.slept.total()
+    }
+
+    fn leaver(&self) -> Option<u64> {
+        self.site.leaver.get().copied()
+    }
+
+    /// The servers that belong to the cluster and are to stay in it.
+    pub fn members(&self) -> Vec<&'static str> {
+        let numbers = 1..=self.site.topology.founders + u64::from(self.joined);
+        numbers
+            .filter(|number| Some(*number) != self.leaver())
+            .map(host)
+            .collect()
+    }
+
+    /// Returns `true` once after `MajorityDamage`.
+    pub fn take_new_damage(&mut self) -> bool {
+        std::mem::take(&mut self.has_new_damage)
+    }
+
+    /// The nodes whose disks may have returned an error or wrong bytes. A full or hung disk does not count.
+    pub fn failed_disks(&self) -> &BTreeSet<u64> {
+        &self.failed_disks
+    }
+
+    pub fn has_recorded(&self, fault: Fault) -> bool {
+        self.recorded_faults.contains(&fault)
+    }
+
+    /// What the clients have seen, with the marks of the faults.
+    pub fn history(&self) -> History {
+        let mut history = clients::history(&self.slot);
+        // The clients' host starts with the simulation, and its recorder with it.
+        history.marks.extend(self.memory.marks());
+        history.marks.extend(self.gone.iter().cloned());
+        if self.has_skewed_clock {
+            history.clock_bound_ms += ACCEPTED_SKEW_MS;
+        }
+        history
+    }
+
+    /// Checks that the cluster is finalized and fully replicated, and has delivered the probes' messages.
+    pub fn missing(&self) -> Result<(), String> {
+        let members = self.members().into_iter();
+        let here: Vec<&Machine> = members.map(|server| &*self.machines[server]).collect();
+        if self.site.finalize_at.is_some() && self.site.finalized.get().is_none() {
+            return Err("the cluster is not finalized".to_owned());
+        }
+        replicas::missing(&here, &self.site)?;
+        self.site.tenants.all_delivered()
+    }
+
+    /// Something happens to a server; whether it does.
+    pub fn change(&mut self, sim: &Sim<'_>, server: &'static str, change: Change) -> bool {
+        let now = self.now(sim);
+        let machine = Arc::clone(&self.machines[server]);
+        let disk = machine.disk();
+        println!("fault {now:?} {server} {change:?}");
+        if let Change::Begins(fault) = change {
+            self.recorded_faults.insert(fault);
+        }
+        if let Change::Ends(Fault::Cut | Fault::Hold | Fault::OneWay | Fault::PartialConnectivity) =
+            change
+        {
+            let at_us = now.as_micros() as u64;
+            self.gone.push(Mark::NodeGone { at_us });
+        }
+        if let Change::Begins(Fault::BrokenDisk | Fault::BitRot | Fault::LostWrites) = change {
+            self.failed_disks.insert(machine.number());
+        }
+        match change {
+            Change::Begins(Fault::PowerCut) => machine.died(CrashKind::PowerCut),
+            Change::Begins(Fault::Restart) => {
+                self.memory.killed(server, now);
+                machine.tell_to_stop();
+            }
+            Change::Begins(Fault::Pause) => machine.clocks().stop(sim.elapsed()),
+            Change::Ends(Fault::Pause) => machine.clocks().go_on(),
+            Change::Begins(Fault::WallClock) => {
+                let by_ms = self.rng.random_range(-JUMP_MS..=JUMP_MS);
+                let ppm = self.rng.random_range(-WALL_PPM..=WALL_PPM);
+                let off_ms = machine.clocks().jump(sim.elapsed(), by_ms, ppm);
+                let drift_ms = LONGEST_RUN.as_secs() * ppm.unsigned_abs() / 1_000;
+                self.has_skewed_clock |= off_ms.unsigned_abs() <= ACCEPTED_SKEW_MS + drift_ms;
+            }
+            Change::Begins(Fault::Sleep) => {
+                let Some(recorder) = self.slot.get() else {
+                    return false;
+                };
+                let by = Duration::from_millis(self.rng.random_range(0..LONGEST_SLEEP_MS));
+                self.slept.add(by);
+                recorder.sleep(by);
+            }
+            Change::Begins(Fault::FullDisk) => {
+                let left = self.rng.random_range(0..LEFT_ON_A_FULL_DISK);
+                let capacity = self.site.volume_bytes().min(disk.used_bytes() + left);
+                disk.set_capacity(Some(capacity));
+            }
+            Change::Ends(Fault::FullDisk) => disk.set_capacity(Some(self.site.volume_bytes())),
+            Change::Begins(Fault::BrokenDisk) => disk.inject(hikyaku_storage::Fault {
+                operation: BREAKING[self.rng.random_range(0..BREAKING.len())],
+                after: self.rng.random_range(0..10),
+                error: io::ErrorKind::Other,
+            }),
+            Change::Begins(Fault::BitRot) => {
+                let Some(flipped) = bit_rot::flip(&disk, &mut self.rng) else {
+                    return false;
+                };
+                println!("fault {now:?} {server} {flipped}");
+            }
+            Change::Begins(Fault::OldDisk) => machine.take_image(),
+            Change::Ends(Fault::OldDisk) => {
+                machine.put_back_image();
+                machine.disk().set_capacity(Some(self.site.volume_bytes()));
+            }
+            Change::Begins(Fault::MajorityDamage) => return self.take_images_of_majority(),
+            Change::Ends(Fault::MajorityDamage) => self.damage_majority(now),
+            Change::Begins(Fault::BootClocks) => {
+                if !replicas::holds_outages(&self.all(), &self.site) {
+                    return false;
+                }
+                self.boot_ahead_ms = one_of(&mut self.rng, BOOT_AHEAD_MS);
+                self.jump_all_clocks(sim, self.boot_ahead_ms);
+                // Its end is not known yet.
+                self.slept.set_apparent_outage(now + LONGEST_RUN);
+            }
+            Change::Ends(Fault::BootClocks) if self.boot_ahead_ms != 0 => {
+                self.jump_all_clocks(sim, -self.boot_ahead_ms);
+                self.slept.set_apparent_outage(now + READS_CLOCKS_WITHIN);
+            }
+            Change::Begins(Fault::LostWrites) => self.before_loss = Some(disk.image()),
+            // After a power cut, the loss of the last second may be undetectable.
+            Change::Ends(Fault::LostWrites) if machine.node().is_some() => {
+                machine.died(CrashKind::ProcessDeath);
+                let image = self.before_loss.take().expect("the fault has begun");
+                let lost = bit_rot::lose_writes(&machine.disk(), &image, &mut self.rng);
+                println!("fault {now:?} {server} {lost:?}");
+            }
+            Change::Begins(Fault::SlowDisk) => {
+                let flush_ms = self.rng.random_range(1..=LONGEST_FLUSH_MS);
+                disk.set_flush_time(Duration::from_millis(flush_ms));
+            }
+            Change::Ends(Fault::SlowDisk) => disk.set_flush_time(Duration::ZERO),
+            Change::Begins(Fault::HungDisk) => {
+                let hang = one_of(
+                    &mut self.rng,
+                    [Hang::Reads, Hang::Flushes, Hang::ReadsAndFlushes],
+                );
+                println!("fault {now:?} {server} {hang:?}");
+                self.hangs.insert(server, hang);
+                disk.set_hang(Some(hang));
+            }
+            Change::Ends(Fault::HungDisk) => {
+                self.hangs.remove(server);
+                disk.set_hang(None);
+            }
+            Change::Begins(Fault::SlowLinks) => {
+                let bytes_per_second = self.rng.random_range(SLOW_LINK);
+                self.set_bandwidth(machine.number(), Some(bytes_per_second));
+            }
+            Change::Ends(Fault::SlowLinks) => self.set_bandwidth(machine.number(), None),
+            Change::Begins(Fault::OneWay) => {
+                let inbound: bool = self.rng.random();
+                self.set_blocked(machine.number(), |_| (inbound, !inbound));
+            }
+            Change::Begins(Fault::PartialConnectivity) => {
+                self.set_blocked(machine.number(), |rng| rng.random())
+            }
+            Change::Ends(Fault::OneWay | Fault::PartialConnectivity) => {
+                self.set_blocked(machine.number(), |_| (false, false))
+            }
+            Change::Begins(Fault::AimedCrash) => {
+                println!("fault {now:?} at {}", rare_paths::aim_crash(&mut self.rng));
+            }
+            Change::Ends(Fault::AimedCrash) => rare_paths::end_oldest_aim(),
+            Change::Begins(Fault::Join) => return self.join(now),
+            Change::Begins(Fault::Leave) if self.leaver().is_none() => {
+                // Enough nodes for all replicas must be left.
+                self.join(now);
+                self.memory.killed(server, now);
+                self.site.leaver.get_or_init(|| machine.number());
+            }
+            // A machine that has not joined has no process.
+            Change::Killed | Change::Started
+                if !self.joined && machine.number() == self.site.topology.spare() => {}
+            Change::Killed => self.killed(server, CrashKind::ProcessDeath, now),
+            Change::Started => {
+                self.memory.started(server, now);
+                disk.set_hang(self.hangs.get(server).copied());
+            }
+            Change::Begins(_) | Change::Ends(_) => {}
+        }
+        true
+    }
+
+    fn jump_all_clocks(&self, sim: &Sim<'_>, by_ms: i64) {
+        println!("fault {:?} all clocks jump by {by_ms} ms", self.now(sim));
+        for machine in self.machines.values() {
+            machine.clocks().jump(sim.elapsed(), by_ms, 0);
+        }
+    }
+
+    /// Returns whether it did.
+    fn take_images_of_majority(&mut self) -> bool {
+        if !replicas::is_established(&self.all(), &self.site) {
+            return false;
+        }
+        let mut servers = self.members();
+        servers.shuffle(&mut self.rng);
+        let count = self.rng.random_range(servers.len() / 2 + 1..=servers.len());
+        for server in servers.into_iter().take(count) {
+            self.before_damage
+                .insert(server, self.machines[server].disk().image());
+        }
+        true
+    }
+
+    fn damage_majority(&mut self, now: Duration) {
+        for (server, image) in std::mem::take(&mut self.before_damage) {
+            let machine = &self.machines[server];
+            if bit_rot::copy_extent(&machine.disk(), &image) {
+                println!("fault {now:?} {server} loses the end of its log");
+                image.set_capacity(Some(self.site.volume_bytes()));
+                machine.replace_disk(image);
+                self.has_new_damage = true;
+            }
+        }
+    }
+
+    fn set_bandwidth(&self, machine: u64, bytes_per_second: Option<u64>) {
+        for other in 1..=self.site.topology.spare() {
+            self.site
+                .links
+                .set_bandwidth(machine, other, bytes_per_second);
+        }
+    }
+
+    /// `blocks` decides for each other machine whether connections from it, and to it, are blocked.
+    fn set_blocked(&mut self, machine: u64, blocks: impl Fn(&mut StdRng) -> (bool, bool)) {
+        for other in (1..=self.site.topology.spare()).filter(|it| *it != machine) {
+            let (inbound, outbound) = blocks(&mut self.rng);
+            self.site.links.set_blocked(other, machine, inbound);
+            self.site.links.set_blocked(machine, other, outbound);
+        }
+    }
+
+    fn join(&mut self, now: Duration) -> bool {
+        let joins = !self.joined;
+        if joins {
+            self.joined = true;
+            let spare = host(self.site.topology.spare());
+            self.memory.joined(spare, now);
+            self.machines[spare].admit();
+        }
+        joins
+    }
+
+    fn killed(&mut self, server: &'static str, crash: CrashKind, now: Duration) {
+        self.memory.killed(server, now);
+        let at_us = now.as_micros() as u64;
+        self.gone.push(Mark::NodeGone { at_us });
+        self.machines[server].died(crash);
+    }
+
+    /// Looks for processes that ended, or that a disk has ended.
+    pub fn watch(&mut self, sim: &mut Sim<'_>, faults: &mut Faults) {
+        let now = self.now(sim);
+        for server in HOSTS.into_iter().take(self.machines.len()) {
+            let machine = Arc::clone(&self.machines[server]);
+            let aborted = machine.disk().aborted();
+            let ended = machine.take_end();
+            if aborted.is_none() && ended.is_none() {
+                continue;
+            }
+            let crash = if aborted.is_some() && self.rng.random_bool(0.5) {
+                CrashKind::PowerCut
+            } else {
+                CrashKind::ProcessDeath
+            };
+            println!("fault {now:?} {server} ended: {aborted:?} {ended:?} {crash:?}");
+            sim.crash(server);
+            self.killed(server, crash, now);
+            if ended != Some(Ended::Left) {
+                faults.start_again(server, sim.elapsed() + AWAY);
+            }
+        }
+    }
+}
