@@ -3749,7 +3749,7 @@ pub struct StreamOpened {
     #[prost(string, tag = "1")]
     pub refusal: ::prost::alloc::string::String,
 }
-/// What the sender of a snapshot says, in this order: manifest, bodies in order of name, state.
+/// What the sender of a snapshot says, in this order: manifest, state pieces and bodies in order of name, state.
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SnapshotChunk {
     #[prost(oneof = "snapshot_chunk::Part", tags = "1, 2, 3, 25")]

@@ -189,6 +189,14 @@ const CASES: &[Case] = cases! {
         empty_receives::a_leader_is_cut_off;
     "long::scenario_an_interrupted_long_poll_fails_unless_its_messages_are_back" =>
         empty_receives::a_long_poll_is_interrupted;
+    "long::scenario_a_snapshot_needs_no_space_for_bodies_that_the_node_has" =>
+        scenarios::disk_space::the_backlog_has_grown;
+    "long::scenario_a_snapshot_takes_the_space_of_an_obsolete_backlog" =>
+        scenarios::disk_space::the_backlog_was_replaced;
+    "long::scenario_a_snapshot_takes_the_space_of_another_obsolete_queue" =>
+        scenarios::disk_space::two_queues_share_the_new_backlog;
+    "long::scenario_a_snapshot_is_declined_while_the_disk_is_full" =>
+        scenarios::disk_space::a_disk_has_no_free_byte;
     "long::scenario_a_node_catches_up_on_slow_links" =>
         slowness::catch_up_on_slow_links;
     "long::scenario_a_node_and_a_router_join_with_state_beyond_the_message_limit" =>

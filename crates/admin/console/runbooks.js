@@ -174,7 +174,7 @@ const RUNBOOKS = [
     signs: ["task_restarted"],
     manual: "monitoring.md#conditions",
     steps: [
-      "Report the log line `panicked` of that process as a bug. The condition ends ten minutes after the last one.",
+      "Find the cause among the errors in the log, and report any line `panicked` as a bug. The condition lasts ten minutes.",
       "If it keeps recurring, restart the process.",
     ],
   },

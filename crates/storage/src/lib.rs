@@ -7,7 +7,7 @@
 //!
 //! This crate knows nothing of Raft's rules or of queues. It promises: what `Done` answered is
 //! durable; what is damaged is never served and never mistaken for the end of the log; nothing that
-//! a kept checkpoint names is reclaimed.
+//! a kept checkpoint names is reclaimed, unless a later snapshot shows that it was deleted.
 
 mod catalogue;
 mod checkpoint;

@@ -8,6 +8,7 @@ pub mod bootstrap;
 pub mod clocks;
 pub mod connectivity;
 pub mod damaged_logs;
+pub mod disk_space;
 mod driver;
 pub mod empty_catalogue;
 pub mod empty_receives;

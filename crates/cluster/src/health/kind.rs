@@ -169,7 +169,7 @@ impl ConditionKind {
                 "correct the clocks and start all nodes; if the clocks are right, run `hikyaku cluster accept-time`"
             }
             Self::TaskRestarted => {
-                "report the log line `panicked` as a bug; if it keeps recurring, restart the process"
+                "find the cause among the errors in its log; if it keeps recurring, restart the process"
             }
             Self::ControllerBlocked => {
                 "remove the named cause; the events of the StatefulSet and the controller's log have the full text"

@@ -364,7 +364,7 @@ pub enum SnapshotData {
     Pinned(CheckpointPin),
     /// The state before the first entry.
     Empty,
-    /// Received: its bodies are already durable here, the checkpoint is not yet in force.
+    /// Received: its bodies and its checkpoint are on the disk, but not yet in force.
     Received(Box<ReceivedSnapshot>),
 }
 

@@ -10,7 +10,8 @@
 //!
 //! A disk may be full of what was deleted since the newest checkpoint, so each group gets a new one now and
 //! then while it is. A replica that gets no entries because its disk is full learns of what was deleted from a
-//! snapshot, which it gets when the entries that it lacks are purged.
+//! snapshot, which it gets when the entries that it lacks are purged. A group whose snapshot keeps failing gets
+//! new checkpoints too, because a later snapshot may be small enough for its receiver.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -41,6 +42,7 @@ const CHECKPOINT_PAUSE_FACTOR: u32 = 4;
 pub async fn run(directory: Directory, log: Log, snapshots: Sender, settings: RaftConfig) {
     let mut relieve_at = Instant::now() + PAUSED_SNAPSHOT_INTERVAL;
     let mut paused_until = BTreeMap::new();
+    let mut relieve_for_install_at = Instant::now();
     loop {
         tokio::time::sleep(until_tick(settings.maintenance_interval())).await;
         let wanted = log.wanted_checkpoints().borrow().clone();
@@ -49,6 +51,14 @@ pub async fn run(directory: Directory, log: Log, snapshots: Sender, settings: Ra
             relieve_at = Instant::now() + PAUSED_SNAPSHOT_INTERVAL;
         }
         let groups = directory.all();
+        // A snapshot that waits for space would be declined before the next regular turn.
+        let relieves_for_install = Instant::now() >= relieve_for_install_at
+            && !log.has_room()
+            && groups.iter().any(|core| core.incoming.is_active());
+        if relieves_for_install {
+            relieve_for_install_at = Instant::now() + PAUSED_SNAPSHOT_INTERVAL;
+        }
+        let failures = snapshots.failures();
         log.set_has_followers(groups.is_empty() || groups.iter().any(|core| core.has_others()));
         paused_until.retain(|_, until| log.has_room() && Instant::now() < *until);
         let costs = groups
@@ -58,13 +68,15 @@ pub async fn run(directory: Directory, log: Log, snapshots: Sender, settings: Ra
         for core in groups {
             let pins_segments = wanted.iter().any(|group| group.0 == core.id);
             let is_short = core.space.has_paused() || !log.has_room();
-            let purges = pins_segments || (relieves && is_short);
+            let purges = pins_segments || (relieves && is_short) || relieves_for_install;
             // A snapshot in transfer holds the log, so a checkpoint would pause the group and free nothing.
             let frees_log = purges && (is_short || !snapshots.is_sending(core.id));
             if purges && !frees_log {
                 tracing::trace!(target: "rare_path", "purge_held_by_snapshot_transfer");
             }
+            let is_failing = failures.iter().any(|failure| failure.group == core.id);
             let is_due = frees_log
+                || (relieves && is_failing)
                 || slow_to_replay.contains(&core.id)
                 || entries_behind(&core) >= settings.checkpoint_every_entries;
             if is_due && !paused_until.contains_key(&core.id) {
@@ -79,7 +91,7 @@ pub async fn run(directory: Directory, log: Log, snapshots: Sender, settings: Ra
             if pins_segments && holds_for_nothing(&core) {
                 write_empty_entry(&core).await;
             }
-            core.incoming.drop_abandoned();
+            core.incoming.drop_abandoned(log.has_room());
         }
     }
 }

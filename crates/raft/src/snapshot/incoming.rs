@@ -14,6 +14,14 @@ use super::state_pieces::ReceivedState;
 /// How long what came of an interrupted transfer is kept: it holds disk space and memory.
 const KEPT: Duration = Duration::from_secs(300);
 
+/// The same on a disk that is short of space.
+const KEPT_WITHOUT_ROOM: Duration = Duration::from_secs(15);
+
+/// How long snapshots are declined after one did not fit. Meanwhile its space is freed, and other groups catch up.
+const DECLINED_FOR: Duration = Duration::from_secs(15);
+
+const NO_SPACE: &str = "its disk has no space for the snapshot";
+
 /// A group's snapshot that is not complete yet, if there is one. The transfer that writes to it holds the
 /// lock.
 #[derive(Default)]
@@ -23,6 +31,8 @@ pub struct Incoming {
     pub installing: Arc<()>,
     /// The group is closed here: nothing is taken any longer.
     closed: Arc<watch::Sender<bool>>,
+    /// When a snapshot last did not fit on the disk.
+    declined_at: hikyaku_tasks::Mutex<Option<Instant>>,
 }
 
 /// What has come of a snapshot.
@@ -42,12 +52,27 @@ impl Incoming {
         self.partial.try_lock().is_err() || Arc::strong_count(&self.installing) > 1
     }
 
+    /// Declines snapshots for a while, because one did not fit. Returns the response to its sender.
+    pub fn decline(&self) -> Status {
+        *self.declined_at.lock() = Some(Instant::now());
+        refused(NO_SPACE)
+    }
+
+    /// Fails while snapshots are declined.
+    pub fn check_not_declining(&self) -> Result<(), Status> {
+        match *self.declined_at.lock() {
+            Some(declined_at) if declined_at.elapsed() < DECLINED_FOR => Err(refused(NO_SPACE)),
+            _ => Ok(()),
+        }
+    }
+
     /// Drops what came of a transfer that was not continued.
-    pub fn drop_abandoned(&self) {
+    pub fn drop_abandoned(&self, has_room: bool) {
+        let kept = if has_room { KEPT } else { KEPT_WITHOUT_ROOM };
         if let Ok(mut partial) = self.partial.try_lock()
             && partial
                 .as_ref()
-                .is_some_and(|partial| partial.touched.elapsed() > KEPT)
+                .is_some_and(|partial| partial.touched.elapsed() > kept)
         {
             *partial = None;
         }

@@ -1,6 +1,6 @@
-//! A checkpoint on its way to another replica: manifest, live bodies as cold records, state, all in pieces.
+//! A checkpoint on its way to another replica: manifest, state, live bodies as cold records, all in pieces.
 //!
-//! The receiver makes the bodies durable first; nothing of the snapshot is in force before openraft has
+//! The receiver writes everything first; nothing of the snapshot is in force before openraft has
 //! accepted it; the order is in `checkpoint/install.rs`. A transfer that was interrupted goes on where it
 //! stopped: the sender holds the checkpoint and the bodies of it until it gives up, the receiver keeps
 //! what it has for a while.
@@ -10,6 +10,7 @@ pub mod incoming;
 pub mod receive;
 pub mod send;
 mod source;
+mod space_wait;
 pub mod state_pieces;
 
 use hikyaku_proto::node as wire;

@@ -1,6 +1,10 @@
 //! Receiving a snapshot: bodies to the disk as they come, then the state, then openraft decides.
+//!
+//! openraft stops its core if an install fails. So it gets a snapshot only after all of it is on the disk.
 
+use std::collections::VecDeque;
 use std::io;
+use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +14,6 @@ use futures_util::future::BoxFuture;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::snapshot_chunk::Part;
 use hikyaku_proto::node::snapshot_progress::Progress;
-use hikyaku_storage::CheckpointError;
 use openraft::storage::Snapshot;
 use prost::Message;
 use tokio::sync::OwnedMutexGuard;
@@ -18,6 +21,7 @@ use tokio::time::Instant;
 use tonic::{Status, Streaming};
 
 use super::incoming::{Partial, refused};
+use super::space_wait::{SpaceWait, make_space};
 use super::state_pieces::ReceivedState;
 use crate::blocking::on_disk;
 use crate::config::STALL_TIMEOUT;
@@ -75,6 +79,9 @@ struct Receiving {
     vote: wire::Vote,
     meta: SnapshotMeta,
     progress: wire::SnapshotProgress,
+    /// The bodies of the last piece that wait for disk space.
+    unwritten: VecDeque<wire::SnapshotBody>,
+    space_wait: SpaceWait,
 }
 
 impl Stage {
@@ -88,12 +95,27 @@ impl Stage {
                 let receiving = Receiving::begin(&directory, manifest).await?;
                 Ok((receiving.progress, Some(Self::Pieces(receiving))))
             }
-            Self::Pieces(receiving) => match receiving.next_part(chunks).await? {
+            Self::Pieces(mut receiving) if !receiving.unwritten.is_empty() => {
+                let paused = receiving.space_wait.pause(&receiving.core).await;
+                // An error takes the same path as that of a write, which discards the snapshot.
+                receiving
+                    .add(move |receiving| paused.and_then(|()| receiving.write_bodies()))
+                    .await
+            }
+            Self::Pieces(mut receiving) => match receiving.next_part(chunks).await? {
                 Part::Manifest(_) => Err(refused("the snapshot has a second manifest")),
-                Part::Bodies(bodies) => receiving.add(|partial| partial.add_bodies(bodies)).await,
+                Part::Bodies(bodies) => {
+                    receiving.unwritten = bodies.bodies.into();
+                    receiving.add(Receiving::write_bodies).await
+                }
                 Part::StatePiece(piece) => {
                     receiving
-                        .add(|partial| partial.state.add(piece).map_err(refused))
+                        .add(|receiving| {
+                            partial_in(&mut receiving.slot)?
+                                .state
+                                .add(piece)
+                                .map_err(refused)
+                        })
                         .await
                 }
                 Part::State(state) => {
@@ -149,6 +171,11 @@ fn internal(error: impl std::fmt::Display) -> Status {
     Status::internal(error.to_string())
 }
 
+fn partial_in(slot: &mut Slot) -> Result<&mut Partial, Status> {
+    slot.as_mut()
+        .ok_or_else(|| internal("no snapshot transfer is in progress"))
+}
+
 impl Receiving {
     async fn begin(
         directory: &Directory,
@@ -157,6 +184,7 @@ impl Receiving {
         let core = directory
             .get(manifest.group, manifest.target)
             .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        core.incoming.check_not_declining()?;
         let vote = manifest
             .vote
             .take()
@@ -216,6 +244,8 @@ impl Receiving {
             vote,
             meta,
             progress,
+            unwritten: VecDeque::new(),
+            space_wait: SpaceWait::default(),
         })
     }
 
@@ -224,18 +254,14 @@ impl Receiving {
     }
 
     /// Writes a piece. A connection that is lost meanwhile loses nothing of it.
-    async fn add(
-        self,
-        add: impl FnOnce(&mut Partial) -> Result<(), Status> + Send + 'static,
-    ) -> Step {
+    async fn add(self, add: impl FnOnce(&mut Self) -> Result<(), Status> + Send + 'static) -> Step {
         let work = self.core.work;
         let mut receiving = self;
         on_disk(work, move || {
-            let partial = receiving.slot.as_mut();
-            let partial = partial.ok_or_else(|| internal("no snapshot transfer is in progress"))?;
-            match add(partial) {
+            match add(&mut receiving) {
                 Ok(()) => {
                     tracing::trace!(target: "crash_point", "snapshot_piece_received");
+                    let partial = partial_in(&mut receiving.slot)?;
                     partial.touched = Instant::now();
                     receiving.progress = partial.progress();
                     Ok((receiving.progress, Some(Stage::Pieces(receiving))))
@@ -250,12 +276,44 @@ impl Receiving {
         .await
     }
 
+    /// Writes the waiting bodies until the disk is full. Blocks.
+    fn write_bodies(&mut self) -> Result<(), Status> {
+        let partial = partial_in(&mut self.slot)?;
+        while let Some(body) = self.unwritten.front() {
+            let entry = body
+                .entry
+                .ok_or_else(|| refused("a message body has no id"))?;
+            if (entry.index, body.ordinal) < partial.next {
+                return Err(refused("a message body is out of order"));
+            }
+            match partial
+                .install
+                .add(log_id(entry), body.ordinal, body.body.clone())
+            {
+                Ok(()) => {}
+                Err(error) if error.is_disk_full() => {
+                    // Releases before 0.21.0 send the state after the bodies.
+                    let Some(outline) = partial.state.outline(partial.last()) else {
+                        return Ok(());
+                    };
+                    return make_space(&self.core, self.vote, &mut partial.install, &outline);
+                }
+                Err(error) => return Err(internal(error)),
+            }
+            partial.next = (entry.index, body.ordinal.saturating_add(1));
+            self.unwritten.pop_front();
+            self.space_wait = SpaceWait::default();
+        }
+        Ok(())
+    }
+
     async fn install(mut self, state: wire::SnapshotState) -> Result<wire::Vote, Status> {
         let partial = self.slot.take();
         let partial = partial.ok_or_else(|| internal("no snapshot transfer is in progress"))?;
         let _installing = Arc::clone(&self.core.incoming.installing);
         drop(self.slot);
         let received = on_disk(self.core.work, move || partial.finish(state)).await?;
+        let received = prepare(&self.core, self.vote, received).await?;
         divergence::check_snapshot(&self.core, &received.checkpoint).map_err(internal)?;
         let snapshot = Snapshot {
             meta: self.meta,
@@ -264,6 +322,31 @@ impl Receiving {
         let vote = codec::vote_from_wire(self.vote);
         let vote = put(&self.core, vote, snapshot).await.map_err(internal)?;
         Ok(codec::vote_to_wire(&vote))
+    }
+}
+
+/// Writes the last bodies and the checkpoint, and waits for space if necessary.
+async fn prepare(
+    core: &Arc<GroupCore>,
+    vote: wire::Vote,
+    mut received: ReceivedSnapshot,
+) -> Result<ReceivedSnapshot, Status> {
+    let mut space_wait = SpaceWait::default();
+    loop {
+        let group = Arc::clone(core);
+        let attempt = move || match received.install.prepare(&received.checkpoint) {
+            Ok(()) => Ok(ControlFlow::Break(received)),
+            Err(error) if error.is_disk_full() => {
+                make_space(&group, vote, &mut received.install, &received.checkpoint)?;
+                Ok(ControlFlow::Continue(received))
+            }
+            Err(error) => Err(internal(error)),
+        };
+        received = match on_disk(core.work, attempt).await? {
+            ControlFlow::Break(prepared) => return Ok(prepared),
+            ControlFlow::Continue(unprepared) => unprepared,
+        };
+        space_wait.pause(core).await?;
     }
 }
 
@@ -283,29 +366,18 @@ impl Partial {
     }
 
     fn finish(self, piece: wire::SnapshotState) -> Result<ReceivedSnapshot, Status> {
-        let last = self.name.last.expect("checked when the transfer began");
+        let last = self.last();
         let meta = Bytes::from(self.name.membership.unwrap_or_default().encode_to_vec());
-        let checkpoint = self.state.finish(piece, log_id(last), meta);
+        let checkpoint = self.state.finish(piece, last, meta);
         Ok(ReceivedSnapshot {
             install: self.install,
             checkpoint: checkpoint.map_err(refused)?,
         })
     }
 
-    fn add_bodies(&mut self, bodies: wire::SnapshotBodies) -> Result<(), Status> {
-        for body in bodies.bodies {
-            let entry = body
-                .entry
-                .ok_or_else(|| refused("a message body has no id"))?;
-            let name = (entry.index, body.ordinal);
-            if name < self.next {
-                return Err(refused("a message body is out of order"));
-            }
-            let added = self.install.add(log_id(entry), body.ordinal, body.body);
-            added.map_err(|error: CheckpointError| internal(error))?;
-            self.next = (name.0, name.1.saturating_add(1));
-        }
-        Ok(())
+    /// The last entry that the snapshot contains.
+    fn last(&self) -> hikyaku_storage::LogId {
+        log_id(self.name.last.expect("checked when the transfer began"))
     }
 }
 

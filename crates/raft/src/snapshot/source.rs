@@ -1,4 +1,6 @@
-//! Reads a pinned checkpoint as a rate-limited sequence of pieces: bodies first, then the state.
+//! Reads a pinned checkpoint as a rate-limited sequence of pieces: the state first, then the bodies.
+//!
+//! Receivers accept either order. The state tells one that runs out of space which of its own bodies are obsolete.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -82,6 +84,13 @@ impl Source {
             let (pin, max) = (Arc::clone(pin), self.message_bytes_max);
             last = on_disk(self.work, move || whole_state(&pin, max)).await?;
         }
+        if let Some(from) = from.state {
+            for piece in state_pieces::split(pin.checkpoint(), from, self.piece_bytes) {
+                if !output.send(Part::StatePiece(piece)).await {
+                    return Ok(());
+                }
+            }
+        }
         let mut next = from.body;
         loop {
             let (pin, bytes) = (Arc::clone(pin), self.piece_bytes);
@@ -96,13 +105,6 @@ impl Source {
             }
         }
         tracing::trace!(target: "crash_point", "snapshot_bodies_sent");
-        if let Some(from) = from.state {
-            for piece in state_pieces::split(pin.checkpoint(), from, self.piece_bytes) {
-                if !output.send(Part::StatePiece(piece)).await {
-                    return Ok(());
-                }
-            }
-        }
         output.send(last).await;
         Ok(())
     }

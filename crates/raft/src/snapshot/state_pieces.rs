@@ -68,6 +68,19 @@ impl ReceivedState {
         Ok(())
     }
 
+    /// The checkpoint at `id` with only its terms and live runs. `None` until all pieces have arrived.
+    pub fn outline(&self, id: LogId) -> Option<Checkpoint> {
+        let is_complete = self.announced?.size? == self.size();
+        let is_valid = is_complete && self.live.iter().all(|run| run.is_up_to(id));
+        is_valid.then(|| Checkpoint {
+            id,
+            meta: Bytes::new(),
+            leaders: self.leaders.clone(),
+            live: self.live.clone(),
+            state: Bytes::new(),
+        })
+    }
+
     /// Adds the last piece and returns the checkpoint at `id`.
     pub fn finish(
         mut self,

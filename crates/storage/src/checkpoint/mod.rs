@@ -11,14 +11,17 @@
 
 pub(crate) mod install;
 pub(crate) mod live_bodies;
+mod local_bodies;
 pub(crate) mod pin;
+pub(crate) mod release;
 pub(crate) mod store;
 
 use crate::codec::{Reader, put_leader, put_u32, put_u64, put_varint};
-use crate::disk::{Disk, read_exact_at, write_all_at};
+use crate::disk::{Disk, DiskFile, read_exact_at, write_all_at};
 use crate::types::{Checkpoint, GroupId, LeaderId, LiveRun, LogId};
 use bytes::Bytes;
 use std::io::{self, IoSlice};
+use std::sync::Arc;
 
 /// How many checkpoints of a group are kept.
 pub(crate) const KEPT_CHECKPOINTS: usize = 2;
@@ -30,7 +33,7 @@ const MAGIC: u32 = 0x434b_5948;
 const VERSION: u32 = 1;
 const PARTS: usize = 4;
 const HEADER_BYTES: usize = 48 + PARTS * 12;
-const TEMPORARY: &str = "new.tmp";
+const TEMPORARY_SUFFIX: &str = ".tmp";
 
 /// A large file is synced in steps of this size, so that a sync of the log never queues behind all of it.
 /// One takes 8 ms on a volume that writes 125 MiB/s.
@@ -88,16 +91,32 @@ pub(crate) enum WriteError {
     Broken(io::Error),
 }
 
+/// A complete, synced checkpoint file that still has its temporary name.
+pub(crate) struct Staged {
+    path: String,
+    file: Arc<dyn DiskFile>,
+}
+
 /// Writes a checkpoint durably.
 pub(crate) fn write(
     disk: &dyn Disk,
     group: GroupId,
     checkpoint: &Checkpoint,
 ) -> Result<(), WriteError> {
+    stage(disk, group, checkpoint, "new")?.publish(disk, group, checkpoint.id)
+}
+
+/// Writes a checkpoint under a temporary name that begins with `stem`.
+fn stage(
+    disk: &dyn Disk,
+    group: GroupId,
+    checkpoint: &Checkpoint,
+    stem: &str,
+) -> Result<Staged, WriteError> {
     let dir = group_dir(group);
     disk.create_dir(&dir).map_err(WriteError::Refused)?;
     disk.sync_dir(CHECKPOINT_DIR).map_err(WriteError::Broken)?;
-    let temporary = format!("{dir}/{TEMPORARY}");
+    let temporary = format!("{dir}/{stem}{TEMPORARY_SUFFIX}");
     let file = disk.create(&temporary).map_err(WriteError::Refused)?;
     let leaders = encode_leaders(&checkpoint.leaders);
     let live = live_bodies::encode(&checkpoint.live);
@@ -116,7 +135,7 @@ pub(crate) fn write(
         }
         if let Err(error) = write_all_at(&*file, &mut slices, offset) {
             drop(file);
-            // The space is wanted back; a leftover is overwritten by the next checkpoint anyway.
+            // The space is wanted back; the next start removes a leftover.
             let _ = disk.remove(&temporary);
             return Err(WriteError::Refused(error));
         }
@@ -124,10 +143,34 @@ pub(crate) fn write(
         file.sync_data().map_err(WriteError::Broken)?;
         offset += bytes as u64;
     }
-    disk.rename(&temporary, &path(group, checkpoint.id))
-        .map_err(WriteError::Broken)?;
-    tracing::trace!(target: "crash_point", "checkpoint_renamed");
-    disk.sync_dir(&dir).map_err(WriteError::Broken)
+    Ok(Staged {
+        path: temporary,
+        file,
+    })
+}
+
+impl Staged {
+    /// Gives the file its final name, durably.
+    fn publish(&self, disk: &dyn Disk, group: GroupId, id: LogId) -> Result<(), WriteError> {
+        disk.rename(&self.path, &path(group, id))
+            .map_err(WriteError::Broken)?;
+        tracing::trace!(target: "crash_point", "checkpoint_renamed");
+        disk.sync_dir(&group_dir(group)).map_err(WriteError::Broken)
+    }
+}
+
+/// Removes the temporary files that a crash has left. No checkpoint may be written meanwhile.
+pub(crate) fn remove_temporary_files(disk: &dyn Disk) -> io::Result<()> {
+    for group in groups(disk)? {
+        let dir = group_dir(group);
+        for name in disk.list(&dir)? {
+            if name.ends_with(TEMPORARY_SUFFIX) {
+                disk.remove(&format!("{dir}/{name}"))?;
+                disk.sync_dir(&dir)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 fn encode_header(group: GroupId, id: LogId, parts: &[&[u8]; PARTS]) -> Vec<u8> {
@@ -168,7 +211,7 @@ fn decode_leaders(bytes: &[u8]) -> Option<Vec<(u64, LeaderId)>> {
 
 /// A checkpoint file whose header was right.
 struct Opened {
-    file: std::sync::Arc<dyn crate::disk::DiskFile>,
+    file: Arc<dyn DiskFile>,
     /// Offset, length and crc of each part.
     parts: [(u64, u64, u32); PARTS],
 }
@@ -281,6 +324,7 @@ pub(crate) fn is_whole(
 }
 
 /// What reclaim reads of a checkpoint.
+#[derive(Clone)]
 pub(crate) struct Names {
     pub(crate) leaders: Vec<(u64, LeaderId)>,
     pub(crate) live: Vec<LiveRun>,

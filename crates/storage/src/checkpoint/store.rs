@@ -1,6 +1,6 @@
 //! Keeping checkpoints: writing, loading, holding, and removing what nothing holds.
 
-use crate::checkpoint::{self, KEPT_CHECKPOINTS, WriteError};
+use crate::checkpoint::{self, KEPT_CHECKPOINTS, Staged, WriteError};
 use crate::error::CheckpointError;
 use crate::integrity::damage::{Grade, Place};
 use crate::log::shared::{Shared, dead_error, dropped_error, lock};
@@ -13,14 +13,44 @@ use std::sync::TryLockError;
 const OBSOLETE_MAX: usize = 4;
 
 impl Shared {
-    /// Writes a checkpoint durably and counts it as kept. An installed one replaces all others,
-    /// because the log between them and it does not exist.
+    /// Writes the file of a snapshot's checkpoint, which has no effect until it is passed to `write_checkpoint`.
+    pub(crate) fn stage_checkpoint(
+        &self,
+        group: GroupId,
+        incarnation: u64,
+        checkpoint: &Checkpoint,
+    ) -> io::Result<Staged> {
+        let _one_at_a_time = lock(&self.checkpointing);
+        if self.is_dead() {
+            return Err(dead_error());
+        }
+        if self.state().incarnation(group) != incarnation {
+            return Err(dropped_error());
+        }
+        // The name is unique, because a second snapshot can arrive before the first is installed.
+        let stem = format!("{:016x}", self.files.mint().epoch);
+        let staged = checkpoint::stage(self.disk(), group, checkpoint, &stem);
+        staged.map_err(|error| self.stop_if_broken(error))
+    }
+
+    fn stop_if_broken(&self, error: WriteError) -> io::Error {
+        match error {
+            WriteError::Refused(error) => error,
+            WriteError::Broken(error) => {
+                self.die("cannot sync a checkpoint", &error);
+                error
+            }
+        }
+    }
+
+    /// Writes a checkpoint durably and counts it as kept. The checkpoint of a snapshot comes with its file, as
+    /// `installed`. It replaces all others, because the log between them and it does not exist.
     pub(crate) fn write_checkpoint(
         &self,
         group: GroupId,
         incarnation: u64,
         checkpoint: &Checkpoint,
-        installed: bool,
+        installed: Option<&Staged>,
     ) -> Result<(), CheckpointError> {
         let one_at_a_time = lock(&self.checkpointing);
         if self.is_dead() {
@@ -38,17 +68,15 @@ impl Shared {
             let text = format!("checkpoint {} is older than the latest one", checkpoint.id);
             return Err(io::Error::new(io::ErrorKind::InvalidInput, text).into());
         }
-        match checkpoint::write(self.disk(), group, checkpoint) {
-            Ok(()) => {}
-            Err(WriteError::Refused(error)) => return Err(error.into()),
-            Err(WriteError::Broken(error)) => {
-                self.die("cannot sync a checkpoint", &error);
-                return Err(error.into());
-            }
-        }
+        let written = match installed {
+            Some(staged) => staged.publish(self.disk(), group, checkpoint.id),
+            None => checkpoint::write(self.disk(), group, checkpoint),
+        };
+        written.map_err(|error| self.stop_if_broken(error))?;
         tracing::trace!(target: "crash_point", "checkpoint_durable");
         self.counters.checkpoints.add(1);
-        self.keep(group, incarnation, checkpoint.id, installed)?;
+        self.keep(group, incarnation, checkpoint.id, installed.is_some())?;
+        self.remove_release_markers(group);
         self.damage.checkpointed(group);
         drop(one_at_a_time);
         self.reclaim_signal.raise();

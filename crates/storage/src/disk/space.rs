@@ -57,10 +57,14 @@ impl Needs {
         needed.saturating_add(more)
     }
 
+    /// With fewer free bytes, the level is [`SpaceLevel::Reserve`].
+    pub(crate) fn reserve_bytes(self) -> u64 {
+        self.segment_bytes.saturating_add(self.min_free_bytes / 2)
+    }
+
     /// What so many free bytes are enough for. `before` is the level until now.
     pub(crate) fn level(self, before: SpaceLevel, free_bytes: u64, has_spares: bool) -> SpaceLevel {
-        let reserve = self.segment_bytes.saturating_add(self.min_free_bytes / 2);
-        if !has_spares || free_bytes < reserve {
+        if !has_spares || free_bytes < self.reserve_bytes() {
             SpaceLevel::Reserve
         } else if free_bytes < self.for_messages(before != SpaceLevel::Enough) {
             SpaceLevel::Low

@@ -44,8 +44,9 @@ impl Shared {
         let missing = self
             .find_missing_bodies(group, checkpoint)
             .unwrap_or_default();
+        let is_damaged = !missing.is_empty() && !self.may_name_released_bodies(group, checkpoint);
         self.unpin(group, incarnation, checkpoint);
-        let lacks = !missing.is_empty() && self.state().incarnation(group) == incarnation;
+        let lacks = is_damaged && self.state().incarnation(group) == incarnation;
         if lacks {
             self.damage.bodies(group, Place::Replica(group), missing);
         }

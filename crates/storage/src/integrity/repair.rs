@@ -26,7 +26,7 @@ pub(crate) fn repair_bodies(
     let names: Vec<BodyName> = bodies.iter().map(|(name, _)| *name).collect();
     let mut install = Install::new(engine.clone(), group, incarnation);
     for ((entry, ordinal), body) in bodies {
-        install.add(entry, ordinal, body)?;
+        install.add_copy(entry, ordinal, body)?;
     }
     install.finish_bodies()?;
     engine.shared.damage.resolved(group, &names, true);

@@ -20,6 +20,12 @@ impl Shared {
         !self.has_room() || self.disk().free_bytes().is_ok_and(is_short)
     }
 
+    /// Whether all free space belongs to the reserve for receives, deletes and checkpoints.
+    pub(crate) fn has_only_reserve(&self) -> bool {
+        let is_reserved = |free_bytes| free_bytes < self.needs().reserve_bytes();
+        self.disk().free_bytes().is_ok_and(is_reserved)
+    }
+
     /// Updates the level from the free space on the disk.
     pub(crate) fn check_space(&self) {
         let Ok(free_bytes) = self.disk().free_bytes() else {

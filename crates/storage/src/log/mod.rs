@@ -13,6 +13,7 @@ mod zero_fill;
 
 use crate::checkpoint::install::Install;
 use crate::checkpoint::pin::CheckpointPin;
+use crate::checkpoint::remove_temporary_files;
 use crate::config::LogConfig;
 use crate::disk::Disk;
 use crate::disk::space::DiskSpace;
@@ -59,6 +60,7 @@ impl Log {
             extent,
             findings,
         } = recover(disk, &config)?;
+        remove_temporary_files(&*files.disk)?;
         files.fill_reserve(config.reserve_segments)?;
         let mut shared = Shared::new(files, extent, config, work, state, findings);
         shared.has_loss_marker = loss_marker::is_set(shared.disk())?.into();
@@ -436,7 +438,7 @@ impl GroupLog {
         engine.submit_and_wait(self.id, self.incarnation, Change::Barrier)?;
         engine
             .shared
-            .write_checkpoint(self.id, self.incarnation, &checkpoint, false)
+            .write_checkpoint(self.id, self.incarnation, &checkpoint, None)
     }
 
     /// Reads the newest checkpoint that is whole. Blocks.

@@ -1,5 +1,6 @@
 //! What memory knows of a log: its groups, its segments, and the changes that wait to be written.
 
+use crate::checkpoint::Names;
 use crate::disk::DiskFile;
 use crate::read::read_ahead_cache::ReadAheadCache;
 use crate::read::tail_cache::{Sequence, TailCache};
@@ -66,6 +67,14 @@ pub(crate) struct Group {
     pub(crate) installs: usize,
     /// The highest unpurged index with a body that no replica has. That entry cannot be compacted.
     pub(crate) unrepairable: Option<u64>,
+    /// Set while an install needs the space of the bodies that its snapshot does not name.
+    pub(crate) release: Option<Arc<Release>>,
+}
+
+/// A snapshot that decides which bodies of a group's purged entries are kept, in place of the oldest checkpoint.
+pub(crate) struct Release {
+    pub(crate) id: LogId,
+    pub(crate) names: Names,
 }
 
 impl Group {
@@ -80,9 +89,19 @@ impl Group {
 
     /// Entries up to here may be reclaimed but for the bodies that the returned checkpoint names.
     pub(crate) fn floor(&self) -> Option<(u64, LogId)> {
+        let (index, oldest) = self.checkpointed_floor()?;
+        match (self.installs, &self.release) {
+            (0, _) => Some((index, oldest)),
+            (1, Some(release)) => Some((index.min(release.id.index), release.id)),
+            _ => None,
+        }
+    }
+
+    /// The floor while no install is under way.
+    pub(crate) fn checkpointed_floor(&self) -> Option<(u64, LogId)> {
         let oldest = *self.held().first()?;
         let purged = self.durable_purged?;
-        (self.installs == 0).then_some((purged.index.min(oldest.index), oldest))
+        Some((purged.index.min(oldest.index), oldest))
     }
 }
 

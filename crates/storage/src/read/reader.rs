@@ -296,7 +296,7 @@ impl Shared {
 type Wrong = (u64, u64, &'static str);
 
 /// A body out of the first copy in which it is right; else where it is wrong, if it is anywhere.
-fn body_of(copies: &[Copy], ordinal: u32) -> Result<Bytes, Option<Wrong>> {
+pub(crate) fn body_of(copies: &[Copy], ordinal: u32) -> Result<Bytes, Option<Wrong>> {
     let mut wrong = None;
     for copy in copies {
         let Some((offset, line)) = copy.at.body(ordinal) else {

@@ -17,6 +17,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 
+/// A segment is shrunk only if its copy takes at most this share of its size.
+const SHRUNK_PERCENT_MAX: u64 = 97;
+
 /// Which entries and bodies of a group survive.
 pub(crate) enum Policy {
     /// The group is gone: nothing survives.
@@ -37,6 +40,21 @@ impl Policy {
             Policy::Drop => false,
             Policy::Keep => true,
             Policy::KeepLive { floor, .. } => index > *floor,
+        }
+    }
+
+    /// Whether a body survives, with its entry or on its own.
+    pub(crate) fn keeps_body(&self, entry: LogId, ordinal: u32) -> bool {
+        match self {
+            Policy::KeepLive {
+                floor,
+                live,
+                leaders,
+            } if entry.index <= *floor => {
+                leader_at(leaders, entry.index) == Some(entry.leader)
+                    && live.contains(entry.index, ordinal)
+            }
+            _ => self.keeps_whole(entry.index),
         }
     }
 
@@ -154,19 +172,53 @@ pub(crate) fn compact(
     {
         return Err(CompactError::Dense(alone.epoch()));
     }
-    // Whole entries first, so that single bodies of the same entry are seen to be there already.
-    survivors.sort_by_key(|s| (s.group, s.at.id.index, s.at.id.leader, s.bodies.is_some()));
     let epochs = replaced.iter().map(|segment| segment.epoch()).collect();
     let room = (Purpose::Compactor, cost / 9 * 10);
-    let Some(mut cold) = ColdWriter::start(&shared.files, room, tag, epochs)? else {
+    let Some(cold) = ColdWriter::start(&shared.files, room, tag, epochs)? else {
         return Err(CompactError::Full);
     };
+    let segment = write_segment(shared, cold, survivors, pace)?;
+    Ok((Some(segment), replaced))
+}
+
+/// Like [`compact`], for one segment that is too dense for it. The copy is always smaller, so reclaim ends.
+pub(crate) fn shrink(
+    shared: &Shared,
+    tag: Tag,
+    victim: Arc<Segment>,
+    policies: &BTreeMap<GroupId, Policy>,
+    pace: &dyn Fn(u64),
+) -> Result<(Option<Segment>, Vec<Arc<Segment>>), CompactError> {
+    let survivors = survivors_of(shared, &victim, policies)?;
+    if survivors.is_empty() {
+        return Ok((None, vec![victim]));
+    }
+    let bytes = ColdWriter::bytes_for(survivors.iter().map(Survivor::cost).sum());
+    if bytes > victim.bytes * SHRUNK_PERCENT_MAX / 100 {
+        return Err(CompactError::Dense(victim.epoch()));
+    }
+    let room = (Purpose::Compactor, bytes);
+    let Some(cold) = ColdWriter::start(&shared.files, room, tag, vec![victim.epoch()])? else {
+        return Err(CompactError::Full);
+    };
+    let segment = write_segment(shared, cold.without_slack(), survivors, pace)?;
+    Ok((Some(segment), vec![victim]))
+}
+
+fn write_segment(
+    shared: &Shared,
+    mut cold: ColdWriter,
+    mut survivors: Vec<Survivor>,
+    pace: &dyn Fn(u64),
+) -> Result<Segment, CompactError> {
+    // Whole entries first, so that single bodies of the same entry are seen to be there already.
+    survivors.sort_by_key(|s| (s.group, s.at.id.index, s.at.id.leader, s.bodies.is_some()));
     match copy_all(shared, &mut cold, &survivors, pace) {
         Ok(bytes) => {
             let segment = cold.finish(&shared.files)?;
             tracing::trace!(target: "crash_point", "compaction_copy_durable");
             shared.counters.bytes_compacted.add(bytes);
-            Ok((Some(segment), replaced))
+            Ok(segment)
         }
         Err(error) => {
             cold.abandon(&shared.files);
@@ -246,7 +298,7 @@ fn copy(
         // Damaged here, it may be whole elsewhere, or not be needed by now.
         let entry = match shared.load_entry(*group, at.id) {
             Ok(Some(entry)) => entry,
-            Ok(None) => return Ok(0),
+            Ok(None) => return copy_intact_bodies(shared, cold, survivor),
             Err(_) => return Err(unmovable()),
         };
         at.bodies.iter().for_each(|body| {
@@ -265,4 +317,30 @@ fn copy(
     } else {
         Ok(cold.push_bodies(*group, at.id, &copies)?)
     }
+}
+
+/// Copies what is left of a corrupted entry that is no longer in the log. The policy is older than the purge, or an
+/// install has suspended it, so any of the bodies may be live.
+fn copy_intact_bodies(
+    shared: &Shared,
+    cold: &mut ColdWriter,
+    survivor: &Survivor,
+) -> Result<u64, CompactError> {
+    let Survivor {
+        segment, group, at, ..
+    } = survivor;
+    // A corrupted body is recorded as damage, and repaired if another replica still has it.
+    let load = |body: &BodyAt| {
+        let bytes = shared.load_body(*group, at.id, body.ordinal).ok()?;
+        Some((body.ordinal, bytes))
+    };
+    let intact: Vec<_> = at.bodies.iter().filter_map(load).collect();
+    if intact.is_empty() {
+        return Ok(0);
+    }
+    let ordinal_bytes = (intact.len() * size_of::<u32>()) as u64;
+    if !cold.fits(survivor.cost() + ordinal_bytes) {
+        return Err(CompactError::Unmovable(segment.epoch()));
+    }
+    Ok(cold.push_bodies(*group, at.id, &intact)?)
 }

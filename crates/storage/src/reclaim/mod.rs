@@ -7,6 +7,7 @@
 //! Victims are picked by estimates, upper bounds per (segment, group) that are renewed when a
 //! group's floor moves; nothing is kept per message. Only the copying itself looks at every entry.
 
+mod abandoned;
 pub(crate) mod compact;
 mod spares;
 
@@ -15,7 +16,7 @@ use crate::checkpoint::live_bodies::LiveSet;
 use crate::disk::is_full;
 use crate::disk::space::SpaceLevel;
 use crate::log::shared::Shared;
-use crate::log::state::Draining;
+use crate::log::state::{Draining, Group};
 use crate::reclaim::compact::{CompactError, Policy};
 use crate::segment::group_index::Span;
 use crate::segment::record::Tag;
@@ -60,6 +61,8 @@ pub(crate) struct Reclaimer {
     repaired: u64,
     /// Segments that turned out to be full of what is needed; until a floor moves in them.
     dense: BTreeSet<u64>,
+    /// Segments that cannot even be shrunk for the current install; until a floor moves in them.
+    unshrinkable: BTreeSet<u64>,
 }
 
 impl Reclaimer {
@@ -83,6 +86,11 @@ impl Reclaimer {
     }
 
     fn pass(&mut self, shared: &Shared, pace: &dyn Fn(u64)) -> io::Result<bool> {
+        // First, because even the footers may need this space.
+        if self.free(shared, abandoned::take_segments(shared))? {
+            spares::drain(shared)?;
+            spares::free_urgent(shared)?;
+        }
         save_footers(shared)?;
         if !shared.has_room() {
             shared.drop_older_checkpoints()?;
@@ -145,6 +153,7 @@ impl Reclaimer {
             }
             for segment in &unknown {
                 self.dense.remove(&segment.epoch());
+                self.unshrinkable.remove(&segment.epoch());
             }
             if let Some(names) = names(shared, *group, *oldest) {
                 let live = LiveSet::new(&names.live);
@@ -284,7 +293,12 @@ impl Reclaimer {
         pace: &dyn Fn(u64),
     ) -> io::Result<bool> {
         let most = most_to_copy(shared, &segments);
-        let victims = self.victims(shared, segments, most);
+        let sparsest = self.segment_to_shrink(shared, &segments);
+        let mut victims = self.victims(shared, segments, most);
+        let shrinks = victims.is_empty();
+        if shrinks {
+            victims.extend(sparsest);
+        }
         if victims.is_empty() {
             return Ok(false);
         }
@@ -299,7 +313,12 @@ impl Reclaimer {
         let damaged = victims
             .iter()
             .any(|it| shared.damage.is_suspect(it.epoch()));
-        match compact::compact(shared, tag, victims, &policies, most, damaged, pace) {
+        let outcome = if shrinks {
+            compact::shrink(shared, tag, victims.remove(0), &policies, pace)
+        } else {
+            compact::compact(shared, tag, victims, &policies, most, damaged, pace)
+        };
+        match outcome {
             Ok((cold, victims)) => {
                 if let Some(cold) = cold {
                     shared.state().seal(cold);
@@ -312,6 +331,10 @@ impl Reclaimer {
                 self.unmovable.insert(epoch);
                 Ok(true)
             }
+            Err(CompactError::Dense(epoch)) if shrinks => {
+                self.unshrinkable.insert(epoch);
+                Ok(true)
+            }
             Err(CompactError::Dense(epoch)) => {
                 self.dense.insert(epoch);
                 Ok(true)
@@ -319,6 +342,30 @@ impl Reclaimer {
             Err(CompactError::Full) => Ok(false),
             Err(CompactError::Io(error)) => Err(error),
         }
+    }
+
+    /// The sparsest segment, while an install needs space. The sender may store the same backlog more densely.
+    fn segment_to_shrink(
+        &mut self,
+        shared: &Shared,
+        sealed: &[Arc<Segment>],
+    ) -> Option<Arc<Segment>> {
+        if !install_needs_space(shared) {
+            self.unshrinkable.clear();
+            return None;
+        }
+        let reaches_floor = |(group, span): (&GroupId, &Span)| {
+            let floor = self.floors.get(group).copied().flatten();
+            floor.is_some_and(|(index, _)| span.low <= index)
+        };
+        sealed
+            .iter()
+            .filter(|segment| !segment.footer.damaged && !self.unmovable.contains(&segment.epoch()))
+            .filter(|segment| !self.unshrinkable.contains(&segment.epoch()))
+            // A copy of the install's own segments would not be freed if the install fails.
+            .filter(|segment| segment.heat == Heat::Hot || segment.spans.iter().any(reaches_floor))
+            .min_by_key(|segment| self.needed(segment).unwrap_or(0) * 100 / segment.bytes.max(1))
+            .cloned()
     }
 
     /// The oldest sparse segments whose survivors fit one new segment of `most` bytes, if that is worth it.
@@ -398,6 +445,12 @@ impl Reclaimer {
     }
 }
 
+/// Whether an install has run out of space, and the disk is still short of it.
+fn install_needs_space(shared: &Shared) -> bool {
+    let has_release = |group: &Group| group.release.is_some();
+    !shared.has_room() && shared.state().groups.values().any(has_release)
+}
+
 /// Whether a piece of work did something. A full disk only interrupts it; any other error stops the log.
 fn has_progressed(shared: &Shared, outcome: io::Result<bool>) -> bool {
     outcome.unwrap_or_else(|error| {
@@ -427,6 +480,14 @@ pub(crate) fn policy(shared: &Shared, group: GroupId, floor: Option<Floor>) -> P
 
 /// What a checkpoint names; none if that cannot be read (its group may be dropped right now).
 pub(crate) fn names(shared: &Shared, group: GroupId, id: LogId) -> Option<checkpoint::Names> {
+    let release = shared
+        .state()
+        .groups
+        .get(&group)
+        .and_then(|known| known.release.clone());
+    if let Some(release) = release.filter(|release| release.id == id) {
+        return Some(release.names.clone());
+    }
     match checkpoint::read_names(shared.disk(), group, id) {
         Ok(Some(names)) => Some(names),
         Ok(None) => {

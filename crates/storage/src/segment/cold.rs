@@ -33,6 +33,8 @@ pub(crate) struct ColdWriter {
     replaces: Vec<u64>,
     /// Bytes that the segment may have.
     limit: u64,
+    /// The file is truncated if the segment ends before this offset. A file of the full size can be reused.
+    truncate_below: u64,
 }
 
 impl ColdWriter {
@@ -57,12 +59,24 @@ impl ColdWriter {
         let sections = Sections::new();
         Ok(Some(ColdWriter {
             limit: spare.bytes,
+            truncate_below: spare.bytes / 4 * 3,
             spare,
             tag,
             batch,
             sections,
             replaces,
         }))
+    }
+
+    /// The most that a segment takes whose records have so many bytes.
+    pub(crate) fn bytes_for(record_bytes: u64) -> u64 {
+        FIRST_BATCH + record_bytes + (record_bytes / BATCH_BYTES + 2) * FRAME
+    }
+
+    /// Makes `finish` free the unused end of the file, however small it is.
+    pub(crate) fn without_slack(mut self) -> ColdWriter {
+        self.truncate_below = self.limit;
+        self
     }
 
     /// Whether a record of so many bytes still fits.
@@ -149,6 +163,30 @@ impl ColdWriter {
 
     /// Completes the segment and makes it durable under its name.
     pub(crate) fn finish(mut self, files: &Files) -> io::Result<Segment> {
+        let footer = match self.write_rest(files) {
+            Ok(footer) => footer,
+            Err(error) => {
+                if self.spare.bytes == self.limit {
+                    files.give(self.spare);
+                } else {
+                    files.discard(self.spare);
+                }
+                files.discard_footer(self.tag.epoch)?;
+                return Err(error);
+            }
+        };
+        files.commit(&self.spare, self.tag, Heat::Cold)?;
+        Ok(Segment::new(
+            Heat::Cold,
+            self.spare.file,
+            self.spare.bytes,
+            footer,
+            None,
+        ))
+    }
+
+    /// Writes the last batch, the header and the footer.
+    fn write_rest(&mut self, files: &Files) -> io::Result<Footer> {
         if !self.batch.is_empty() {
             self.flush()?;
         }
@@ -159,10 +197,9 @@ impl ColdWriter {
             previous: None,
         };
         write_at(&*self.spare.file, &header.encode(), 0)?;
-        let mut on_disk = self.limit;
-        if end < self.limit / 4 * 3 {
+        if end < self.truncate_below {
             truncate_in_steps(&*self.spare.file, end)?;
-            on_disk = end;
+            self.spare.bytes = end;
         }
         for entries in self.sections.values_mut() {
             entries.sort_by_key(|entry| entry.id.index);
@@ -178,15 +215,7 @@ impl ColdWriter {
         if !self.replaces.is_empty() {
             tracing::trace!(target: "crash_point", "compaction_footer_written");
         }
-        files.commit(&self.spare, self.tag, Heat::Cold)?;
-        let footer = Footer::parse(&bytes).expect("a footer that was just encoded parses");
-        Ok(Segment::new(
-            Heat::Cold,
-            self.spare.file,
-            on_disk,
-            footer,
-            None,
-        ))
+        Ok(Footer::parse(&bytes).expect("a footer that was just encoded parses"))
     }
 }
 

@@ -14,6 +14,7 @@ mod faults;
 mod freeing;
 mod full_disk;
 mod growth;
+mod install_space;
 mod replicas;
 mod salvage;
 mod small_volumes;

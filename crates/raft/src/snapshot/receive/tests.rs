@@ -1,4 +1,4 @@
-//! A snapshot of what is here already.
+//! Snapshots that must not replace what is here.
 
 use std::pin::pin;
 
@@ -51,10 +51,8 @@ async fn fill(log: &Log, disk: &SimDisk) {
     panic!("the disk takes everything");
 }
 
-#[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_snapshot_that_is_passed_over_is_confirmed_once_its_entries_are_on_the_disk() {
-    let disk = Arc::new(SimDisk::new(1));
-    let log = Log::open(Arc::clone(&disk) as _, LogConfig::small(), Work::Task).expect("opens");
+/// A replica that has committed entry 0, of term 1.
+async fn follower(log: &Log) -> (RaftNode, Arc<GroupCore>) {
     let (peers, clock) = (peers_alone(), Arc::new(Still));
     let node = RaftNode::new(RaftConfig::default(), log.clone(), peers, clock, Work::Task);
     let node = node.expect("valid");
@@ -73,6 +71,14 @@ async fn a_snapshot_that_is_passed_over_is_confirmed_once_its_entries_are_on_the
         .await
         .expect("runs")
         .expect("on the disk");
+    (node, core)
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_snapshot_that_is_passed_over_is_confirmed_once_its_entries_are_on_the_disk() {
+    let disk = Arc::new(SimDisk::new(1));
+    let log = Log::open(Arc::clone(&disk) as _, LogConfig::small(), Work::Task).expect("opens");
+    let (_node, core) = follower(&log).await;
     fill(&log, &disk).await;
     let raft = core.raft();
     let appended = tokio::spawn(async move { raft.append_entries(append(1)).await });
@@ -93,4 +99,36 @@ async fn a_snapshot_that_is_passed_over_is_confirmed_once_its_entries_are_on_the
     installed.await.expect("installed");
     let appended = appended.await.expect("no panic");
     appended.expect("runs").expect("on the disk");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn only_the_current_leader_of_the_same_history_releases_bodies() {
+    let disk = Arc::new(SimDisk::new(1));
+    let log = Log::open(Arc::clone(&disk) as _, LogConfig::small(), Work::Task).expect("opens");
+    let (_node, core) = follower(&log).await;
+    let mut applied = core.machine.applied();
+    applied
+        .wait_for(|point| point.term == 1)
+        .await
+        .expect("runs");
+    let releases = |sender_term, history_term| {
+        let leader = LeaderId {
+            term: history_term,
+            node: 0,
+        };
+        let snapshot = hikyaku_storage::Checkpoint {
+            id: hikyaku_storage::LogId { leader, index: 9 },
+            meta: Bytes::new(),
+            leaders: vec![(0, leader)],
+            live: Vec::new(),
+            state: Bytes::new(),
+        };
+        let vote = codec::vote_to_wire(&Vote::new_committed(sender_term, 1));
+        make_space(&core, vote, &mut core.log.begin_install(), &snapshot).ok();
+        disk.files().iter().any(|path| path.ends_with(".released"))
+    };
+    core.admit().await;
+    assert!(!releases(2, 2), "the histories conflict");
+    assert!(!releases(0, 1), "the sender is deposed");
+    assert!(releases(1, 1));
 }
