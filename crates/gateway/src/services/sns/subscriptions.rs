@@ -123,8 +123,8 @@ async fn new_record(
                 "Not authorized to subscribe internal endpoints",
             ));
         }
-        // The confirmation needs room in the topic owner's storage.
-        for room in quotas::admit_messages(call, topic.tenant, std::iter::once(1)).await {
+        // The confirmation waits in the subscription's buffer, which belongs to the subscriber.
+        for room in quotas::admit_messages(call, call.tenant.id, std::iter::once(1)).await {
             room?;
         }
     }

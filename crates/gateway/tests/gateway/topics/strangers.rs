@@ -3,6 +3,7 @@
 use std::net::TcpListener;
 
 use hikyaku_gateway::GatewayConfig;
+use hikyaku_metadata::Limit;
 use serde_json::json;
 
 use super::fixture::{Fixture, tenant};
@@ -159,5 +160,23 @@ async fn an_existing_dead_letter_queue_needs_to_allow_only_the_topic() {
             .await;
         fixture.publish(ALICE, &topic, "m").await.unwrap();
         assert_eq!(fixture.drain(owner, "dead").await, ["m"]);
+    }
+}
+
+#[tokio::test(crate = "seeded")]
+async fn subscribing_a_webhook_needs_room_only_in_the_storage_of_its_subscriber() {
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/", silent.local_addr().unwrap());
+    for (full, is_accepted) in [(ALICE, true), (BOB, false)] {
+        let (fixture, topic) = start_with_shared_topic().await;
+        fixture.queue(full, "q", &topic).await;
+        let message = json!({ "QueueUrl": "q", "MessageBody": "fills the storage" });
+        fixture.operate(full, "SendMessage", message).await;
+        fixture.set_limit(full, Limit::StoredBytes, Some(1)).await;
+
+        let members = json!({ "TopicArn": topic, "Protocol": "http", "Endpoint": url });
+        let result = fixture.try_sns(BOB, "Subscribe", members).await;
+
+        assert_eq!(result.is_ok(), is_accepted, "{result:?}");
     }
 }
