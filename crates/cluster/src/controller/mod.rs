@@ -20,6 +20,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{Descriptor, Operation, PartitionId, QueueId, Reply};
 use hikyaku_raft::{Group, Leadership, until_tick};
+use tokio::time::Instant;
 
 use crate::metadata::cluster_view::ClusterView;
 use crate::router::{CallError, Request};
@@ -28,6 +29,10 @@ use pending_calls::PendingCalls;
 
 /// How often the duties are checked when nothing has changed.
 const INTERVAL: Duration = Duration::from_secs(1);
+
+/// Between two steps of unfinished housekeeping, the leader pauses for as long as the last step took, within these bounds.
+const HOUSEKEEPING_PAUSE_MIN: Duration = Duration::from_millis(5);
+const HOUSEKEEPING_PAUSE_MAX: Duration = Duration::from_millis(100);
 
 /// Descriptors that are delivered at once.
 const DELIVERIES_AT_ONCE: usize = 16;
@@ -261,14 +266,24 @@ impl Controller {
         let Some(now_ms) = self.view.control.now_ms() else {
             return;
         };
-        if self
-            .group
-            .with_machine(|machine| machine.0.housekeeping_due(now_ms))
-        {
-            self.view
-                .control
-                .execute_as_leader(Command::Housekeep)
-                .await;
+        let is_due = || {
+            self.group
+                .with_machine(|machine| machine.0.housekeeping_due(now_ms))
+        };
+        if !is_due() {
+            return;
+        }
+        let began = Instant::now();
+        self.view
+            .control
+            .execute_as_leader(Command::Housekeep)
+            .await;
+        // Every replica applies each step, so steps without a pause would delay the requests of all tenants.
+        if is_due() {
+            let pause = began
+                .elapsed()
+                .clamp(HOUSEKEEPING_PAUSE_MIN, HOUSEKEEPING_PAUSE_MAX);
+            tokio::time::sleep(pause).await;
         }
     }
 }

@@ -313,3 +313,30 @@ async fn a_recreated_role_has_no_grant_until_the_policy_is_set_again() {
     act(&mut client, ALICE, "SetQueueAttributes", members.clone()).await;
     act(&mut client, pod, "ListQueueTags", members).await;
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn the_leader_pauses_while_it_removes_a_deleted_role_from_many_policies() {
+    let (server, mut client) = server(|access| access).await;
+    let statement = json!({
+        "Sid": "x".repeat(7_900), "Effect": "Allow", "Principal": { "AWS": ROLE }, "Action": "sqs:SendMessage",
+    });
+    let policy = json!({ "Statement": statement }).to_string();
+    // One entry changes 17 of these policies.
+    for number in 0..40 {
+        let queue =
+            json!({ "QueueName": format!("q{number}"), "Attributes": { "Policy": policy } });
+        act(&mut client, ALICE, "CreateQueue", queue).await;
+    }
+    let has_finished = || {
+        let last = server.node.catalogue().find(TenantId::DEFAULT, "q0");
+        last.unwrap().settings.policy.contains("(deleted)")
+    };
+
+    let key = IamRoleKey::new(TenantId::DEFAULT, "orders");
+    change(&server, IdentityChange::DeleteRole { key }).await;
+    // On the paused clock, the two remaining entries take at most 2 ms each.
+    tokio::time::sleep(std::time::Duration::from_millis(5)).await;
+
+    assert!(!has_finished());
+    hikyaku_test_support::wait::until("the last policy is changed", has_finished).await;
+}
