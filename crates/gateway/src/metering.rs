@@ -57,6 +57,11 @@ impl Tally {
         self.extra_cost.fetch_add(cost, Ordering::Relaxed);
     }
 
+    /// The counter of [`Self::add_cost`], for work that adds its own cost.
+    pub(crate) fn cost_counter(&self) -> &AtomicUsize {
+        &self.extra_cost
+    }
+
     /// Notes that a large batch counts as so many more requests, in its units and in its tenant's fair share.
     pub(crate) fn add_requests(&self, requests: usize) {
         self.extra_requests.fetch_add(requests, Ordering::Relaxed);

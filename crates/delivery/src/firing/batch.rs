@@ -2,26 +2,26 @@
 
 use std::pin::pin;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use crate::Allowances;
 use crate::DuePage;
 use crate::routing::Command;
 use hikyaku_cluster::{CallError, Node};
-use hikyaku_metadata::QueueRecord;
+use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_queue::{AfterTick, TickGuard};
 use tokio::time::timeout;
 
 use super::tick::{DueTick, TickError};
 use crate::Delivery;
-use crate::costs::BYTES_PER_COPY;
 use crate::policy_work::charge_for_policies;
 use crate::routing::{Routed, Routing, RoutingError};
 
 /// How many ticks are resolved before other tasks get the thread.
 const TICKS_PER_YIELD: usize = 16;
 
-/// A batch ends at this [`Routed::cost`], so that signatures and patterns do not hold its slots for long.
+/// A batch ends at this cost in the units of fair shares, so that signatures and patterns do not hold its slots for long.
 const COST_MAX: usize = 512;
 
 /// How many ticks are computed for one unit of that.
@@ -41,6 +41,8 @@ pub(super) struct Batch<'a> {
     pub command: Command<Option<Allowances<'a>>>,
     /// What the relay will deliver, for pacing.
     pub copies: u32,
+    /// The copies that count for the owners of topics instead.
+    pub foreign_copies: Vec<(TenantId, u32)>,
     /// Why a tick is postponed, if one is.
     pub postponement: Option<String>,
     /// For each tick that takes the place of skipped ones: its position, its timer, and their number.
@@ -78,9 +80,10 @@ impl<'a> Batch<'a> {
         page: &DuePage,
     ) -> Result<Self, Stall> {
         let node = &*delivery.node;
+        let routing_cost = AtomicUsize::new(0);
         let mut resolver = Resolver {
             node,
-            routing: Routing::new(delivery, source),
+            routing: Routing::new(delivery, source).counting_cost(&routing_cost),
             is_current: None,
         };
         let mut batch = Self::default();
@@ -136,8 +139,10 @@ impl<'a> Batch<'a> {
                 tick_ms,
                 then,
             });
-            batch.push(routed, allowances);
-            if batch.cost >= COST_MAX {
+            batch.foreign_copies.extend(routed.foreign_copies());
+            batch.copies += routed.copies_of_tick();
+            batch.command.push(allowances, routed);
+            if batch.cost + routing_cost.load(Ordering::Relaxed) >= COST_MAX {
                 break;
             }
             if batch.command.events.len().is_multiple_of(TICKS_PER_YIELD) {
@@ -145,14 +150,6 @@ impl<'a> Batch<'a> {
             }
         }
         batch.unless_empty(Stall::Outdated)
-    }
-
-    fn push(&mut self, tick: Routed, allowances: Option<Allowances<'a>>) {
-        self.cost += tick.cost;
-        // Unlike that of a publish, the first copy counts too: no request has been charged for it.
-        let copies = tick.emission.routes.len().max(1) as u64;
-        self.copies += (copies + tick.stored_bytes() / BYTES_PER_COPY as u64) as u32;
-        self.command.push(allowances, tick);
     }
 
     fn unless_empty(self, stall: Stall) -> Result<Self, Stall> {

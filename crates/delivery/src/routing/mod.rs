@@ -18,6 +18,8 @@ pub mod skipped;
 pub mod statistics;
 mod topic;
 
+use std::sync::atomic::{AtomicUsize, Ordering};
+
 use hikyaku_cluster::{Node, Turn, draw_uuids};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_sqs::message::stored::MessageId;
@@ -35,6 +37,7 @@ pub struct Routing<'a> {
     delivery: &'a Delivery,
     source: &'a QueueRecord,
     turn: Option<&'a Turn>,
+    cost: Option<&'a AtomicUsize>,
 }
 
 /// What the copies of an event take from the request that sent it, or that wrote its schedule.
@@ -78,6 +81,7 @@ impl<'a> Routing<'a> {
             delivery,
             source,
             turn: None,
+            cost: None,
         }
     }
 
@@ -86,6 +90,22 @@ impl<'a> Routing<'a> {
         Self {
             turn: Some(turn),
             ..self
+        }
+    }
+
+    /// Adds the cost of all routing to this counter, in the units of fair shares, whether or not the routing succeeds.
+    pub fn counting_cost(self, cost: &'a AtomicUsize) -> Self {
+        Self {
+            cost: Some(cost),
+            ..self
+        }
+    }
+
+    fn add_cost(&self, cost: usize) {
+        if cost > 0
+            && let Some(counter) = self.cost
+        {
+            counter.fetch_add(cost, Ordering::Relaxed);
         }
     }
 

@@ -55,8 +55,6 @@ pub(super) struct Resolution<'a> {
     pub overflow: Overflow,
     pub decisions: Decisions,
     foreign_topics: ForeignTopics,
-    /// What the earlier attempts cost, in the units of fair shares.
-    abandoned_cost: usize,
     tests: u64,
 }
 
@@ -99,7 +97,6 @@ impl<'a> Resolution<'a> {
             overflow: Overflow::default(),
             decisions: Decisions::default(),
             foreign_topics: ForeignTopics::default(),
-            abandoned_cost: 0,
             tests: 0,
         }
     }
@@ -112,9 +109,8 @@ impl<'a> Resolution<'a> {
         }
         let mut routed = std::mem::take(&mut self.routed);
         (routed.emission.body_sizes, routed.bodies) = std::mem::take(&mut self.bodies).finish();
-        routed.cost += self.abandoned_cost
-            + (self.tests / TESTS_PER_COST) as usize
-            + routed.emission.routes.len() / SUBSCRIPTIONS_PER_COST;
+        self.routing
+            .add_cost(routed.emission.routes.len() / SUBSCRIPTIONS_PER_COST);
         match routed.command_bytes() > EMIT_BYTES_MAX {
             true => Err(RoutingError::TooLarge),
             false => Ok(routed),
@@ -131,6 +127,9 @@ impl<'a> Resolution<'a> {
         if self.tests + tests > TESTS_MAX {
             return Err(RoutingError::TooExpensive);
         }
+        // At once, so that an attempt that fails or is abandoned has paid too.
+        let cost = (self.tests + tests) / TESTS_PER_COST - self.tests / TESTS_PER_COST;
+        self.routing.add_cost(cost as usize);
         self.tests += tests;
         Ok(self.tests <= QUICK_TESTS)
     }
@@ -156,9 +155,6 @@ impl<'a> Resolution<'a> {
         };
         *self = Self {
             foreign_topics,
-            abandoned_cost: self.abandoned_cost
-                + self.routed.cost
-                + (self.tests / TESTS_PER_COST) as usize,
             decisions: std::mem::take(&mut self.decisions),
             ..Self::new(self.routing, self.origin)
         };

@@ -1,11 +1,18 @@
 //! Topics of other tenants that would take an event beyond its limits.
 
+use std::sync::atomic::AtomicUsize;
+use std::time::Duration;
+
+use hikyaku_delivery::routing::{Origin, Routing, RoutingError};
+use hikyaku_metadata::SourceKind;
+use hikyaku_sqs::message::stored::MessageId;
 use serde_json::json;
+use tokio::time::sleep;
 
 use crate::routing::{queue, rule, statistics_of};
 use crate::signers::{ALICE, BOB};
 use crate::tenant_isolation::arn_of;
-use crate::topics::fixture::{Fixture, open_to_all};
+use crate::topics::fixture::{Fixture, open_to_all, tenant};
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn expensive_filters_of_another_tenants_topic_do_not_stop_a_bus_that_skips() {
@@ -113,4 +120,86 @@ async fn a_bus_that_skips_rejects_an_event_whose_own_payloads_are_too_large() {
 
     assert_eq!(output["FailedEntryCount"], 1, "{output}");
     assert!(fixture.drain(BOB, "subscriber").await.is_empty());
+    assert!(cost_of_rejected_event(&fixture, &detail).await > 0);
+}
+
+/// What the routing of an event that is too large for Alice's bus adds to her fair share.
+async fn cost_of_rejected_event(fixture: &Fixture, detail: &str) -> usize {
+    let catalogue = fixture.0.node.catalogue();
+    let bus = catalogue
+        .source(SourceKind::Bus, tenant(ALICE), "default")
+        .unwrap();
+    let origin = Origin {
+        id: MessageId([0; 16]),
+        base_url: "",
+        trace_header: None,
+    };
+    let cost = AtomicUsize::new(0);
+    let routing = Routing::new(&fixture.0.delivery, &bus).counting_cost(&cost);
+    let event = format!(r#"{{"source":"r","detail":{detail}}}"#);
+    let result = routing.event(&event, origin).await;
+    assert_eq!(result.err(), Some(RoutingError::TooLarge));
+    cost.into_inner()
+}
+
+/// Alice's bus skips. Its targets are her queue `free`, and a topic of Bob with the queues `q0`, `q1` and so on.
+async fn start_with_topic_of_bob(subscriptions: usize) -> Fixture {
+    let fixture = Fixture::start().await;
+    let members = json!({ "Name": "inbound", "Attributes": open_to_all("sns:Publish") });
+    let topic = fixture.sns(BOB, "CreateTopic", members).await["TopicArn"].take();
+    let topic = topic.as_str().unwrap();
+    for number in 0..subscriptions {
+        let subscriber = fixture.queue(BOB, &format!("q{number}"), topic).await;
+        fixture.subscribe(BOB, topic, &subscriber).await;
+    }
+    let free = queue(&fixture, ALICE, "free").await;
+    let targets = json!([{ "Id": "a", "Arn": free, "Input": "1" }, { "Id": "b", "Arn": topic }]);
+    rule(&fixture, "default", "r", targets).await;
+    let bus = json!({ "Name": "default", "Attributes": { "Hikyaku.OnFullSubscriber": "Skip" } });
+    fixture.operate(ALICE, "UpdateBus", bus).await;
+    // The node learns that both tenants are active.
+    sleep(Duration::from_secs(3)).await;
+    fixture
+}
+
+async fn put_event_of_size(fixture: &Fixture, bytes: usize) {
+    let detail = json!({ "a": "x".repeat(bytes) }).to_string();
+    let event = json!({ "Entries": [{ "Source": "r", "DetailType": "d", "Detail": detail }] });
+    let output = fixture.events(ALICE, "PutEvents", event).await;
+    assert_eq!(output["FailedEntryCount"], 0, "{output}");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_wide_topic_behind_a_bus_that_skips_uses_the_rate_of_the_topics_owner() {
+    let fixture = start_with_topic_of_bob(30).await;
+    let node = &fixture.0.node;
+    let began = tokio::time::Instant::now();
+    // These copies use up the burst, so that each further one adds 0.1 ms to the delay.
+    for owner in [ALICE, BOB] {
+        node.pace_copies(tenant(owner), 2_500).unwrap();
+    }
+
+    put_event_of_size(&fixture, 49 << 10).await;
+
+    let charged_ms = [ALICE, BOB].map(|owner| {
+        let delay = node.pace_copies(tenant(owner), 1).unwrap();
+        (delay + began.elapsed()).as_millis()
+    });
+    assert_eq!(charged_ms, [50, 100]);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_bus_that_skips_leaves_out_only_the_wide_topics_of_a_throttled_tenant() {
+    for (subscriptions, delivered) in [(10, 2), (11, 1)] {
+        let fixture = start_with_topic_of_bob(subscriptions).await;
+        // These copies take 11 s.
+        fixture.0.node.pace_copies(tenant(BOB), 110_000).unwrap();
+
+        put_event_of_size(&fixture, 1).await;
+        sleep(Duration::from_secs(1)).await;
+        put_event_of_size(&fixture, 1).await;
+
+        assert_eq!(fixture.drain(ALICE, "free").await, ["1", "1"]);
+        assert_eq!(fixture.drain(BOB, "q0").await.len(), delivered);
+    }
 }

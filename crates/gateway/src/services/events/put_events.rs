@@ -25,7 +25,7 @@ use hikyaku_sqs::message::stored::MessageId;
 
 use super::call::Call;
 use super::errors::{of_call, unavailable, unreadable};
-use crate::limits::pacing::pace_copies;
+use crate::limits::pacing::wait_for_copies;
 use crate::limits::quotas::{self, Quota, QuotaExceeded};
 
 /// An entry on its way.
@@ -243,15 +243,21 @@ impl<'a> Submission<'a> {
             base_url: call.base_url,
             trace_header: trace_header.filter(|header| first_forbidden(header).is_none()),
         };
-        let routing = Routing::new(call.delivery, bus).in_turn(call.turn);
+        let routing = Routing::new(call.delivery, bus)
+            .in_turn(call.turn)
+            .counting_cost(call.tally.cost_counter());
         let mut routed = routing.event(&self.json, origin).await?;
-        call.tally.add_cost(routed.cost);
         if routed.needs_current_catalogue && !is_current {
             return Ok(None);
         }
-        if routed.stored_bytes() > 0 && !std::mem::replace(&mut self.is_paced, true) {
-            let paced = pace_copies(call, bus.tenant, routed.copies()).await;
-            paced.map_err(|error| Rejection::Request(error.into()))?;
+        if routed.needs_pacing() && !std::mem::replace(&mut self.is_paced, true) {
+            let paced = call.node.pace_copies(bus.tenant, routed.copies());
+            let delay = paced.map_err(|_| Rejection::Request(AwsError::throttled().into()))?;
+            // Before the wait, so that the events that are routed meanwhile see the charge.
+            for (owner, copies) in routed.foreign_copies() {
+                call.node.charge_copies(owner, copies);
+            }
+            wait_for_copies(call, delay).await;
         }
         match call.delivery.admit_routed(&mut routed).await {
             Ok(allowances) => Ok(Some((routed, allowances))),
