@@ -282,6 +282,15 @@ async fn unsubscribing_from_a_shared_topic_on_the_admin_port_is_recorded_for_bot
     let response = subscriber.post_sns(form).await?;
     let arn = query::text(std::str::from_utf8(&response)?, "SubscriptionArn");
 
+    let forged = json!({ "Arn": arn })
+        .to_string()
+        .replace(":shared:", ":forged:");
+    admin
+        .sqs("UpdateSubscription", serde_json::from_str(&forged)?)
+        .await?;
+    let records = json!(admin.audit(json!({ "tenant": owner })).await?).to_string();
+    assert!(!records.contains("forged"), "{records}");
+
     admin.sqs("Unsubscribe", json!({ "Arn": arn })).await?;
 
     for tenant in [TENANT, owner] {
@@ -289,5 +298,32 @@ async fn unsubscribing_from_a_shared_topic_on_the_admin_port_is_recorded_for_bot
         let records = admin.audit(filter).await?;
         assert_eq!(outcomes(&records), ["Unsubscribe Ok"], "{tenant}");
     }
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded")]
+async fn no_spelling_of_an_admin_request_hides_its_queue() -> anyhow::Result<()> {
+    let (_servers, mut admin) = start().await?;
+    admin
+        .sqs("CreateQueue", json!({ "QueueName": "jobs" }))
+        .await?;
+    for input in [
+        format!(r#"{{"QueueUrl":"/{TENANT}/jobs/","MessageBody":"m"}}"#),
+        r#"{"QueueUrl":"jobs","MessageBody":"m","Unknown":1e999}"#.to_owned(),
+    ] {
+        let request = SqsRequest {
+            tenant: TENANT.to_owned(),
+            action: "SendMessage".to_owned(),
+            input: input.into(),
+        };
+        admin.client.sqs(request).await?;
+    }
+
+    let records = admin.audit(json!({ "action": "SendMessage" })).await?;
+    let succeeded = records.iter().filter(|record| record["outcome"] == "Ok");
+    let queues: Vec<_> = succeeded
+        .map(|record| text(&record["details"]["queue"]))
+        .collect();
+    assert_eq!(queues, ["jobs"]);
     Ok(())
 }

@@ -24,6 +24,7 @@ mod caller;
 mod client_level;
 mod connection_slots;
 mod console;
+mod detached_actions;
 mod http_api;
 mod http_error;
 mod json_body;

@@ -12,6 +12,7 @@ use tonic::Status;
 
 use crate::audit::{self, AuditEvent};
 use crate::caller::Caller;
+use crate::detached_actions::DetachedActions;
 use crate::stop::StopOrder;
 use crate::tenant_actions::TenantActions;
 
@@ -36,6 +37,7 @@ pub struct AdminService {
     pub(crate) sealing: Option<SealingKeys>,
     /// Runs SQS actions for operators; `None` if the node answers none.
     pub(crate) actions: Option<Arc<dyn TenantActions>>,
+    pub(crate) detached_actions: DetachedActions,
     /// The audit record of a bootstrap, until this node is a cluster member.
     early_audit: Mutex<JoinSet<()>>,
 }
@@ -66,6 +68,7 @@ impl AdminService {
             orders,
             sealing: None,
             actions: None,
+            detached_actions: DetachedActions::default(),
             early_audit: Mutex::default(),
         }
     }

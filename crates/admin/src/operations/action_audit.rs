@@ -123,7 +123,9 @@ impl ActionAudit {
         let arn = SubscriptionArn::parse(input["Arn"].as_str()?, None).ok()?;
         let subscription = node.catalogue().subscription(SubscriptionId(arn.id))?;
         let topic = node.catalogue().get(subscription.key.topic)?;
-        (subscription.owner == subscriber).then_some(topic.tenant)
+        // The record takes the topic's name from the request.
+        let is_named = topic.own_name() == arn.topic.name;
+        (is_named && subscription.owner == subscriber).then_some(topic.tenant)
     }
 
     /// The target of a request. Invalid JSON is left for the action to reject.
@@ -131,7 +133,15 @@ impl ActionAudit {
         let input: Value = serde_json::from_slice(input).unwrap_or_default();
         let text = |field: &str| input[field].as_str().map(str::to_owned);
         let number = |field: &str| Some(input[field].as_u64()?.to_string());
-        let queue = |field: &str| Some(text(field)?.rsplit(['/', ':']).next()?.to_owned());
+        let queue = |field: &str| {
+            Some(
+                text(field)?
+                    .trim_end_matches('/')
+                    .rsplit(['/', ':'])
+                    .next()?
+                    .to_owned(),
+            )
+        };
         let count = |field: &str| {
             let items = input[field].as_array()?;
             (!items.is_empty()).then(|| items.len().to_string())

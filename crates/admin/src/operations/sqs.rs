@@ -1,5 +1,8 @@
 //! The `Sqs` RPC, which carries any action that runs for a tenant.
 
+#[cfg(test)]
+mod tests;
+
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
@@ -10,6 +13,7 @@ use hikyaku_records::AUDIT_OK;
 use hikyaku_sqs::error::{ErrorCode, SqsError};
 use serde::Deserialize;
 use serde::de::IgnoredAny;
+use serde_json::{Map, Value};
 use tonic::Status;
 
 use super::action_audit::ActionAudit;
@@ -52,8 +56,13 @@ impl Handler for wire::SqsRequest {
 async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::SqsResponse, Status> {
     let audit = ActionAudit::of(&request.action);
     let is_audited = request.declaration().is_audited();
+    let mut rejection = None;
     if is_audited {
-        for (name, value) in audit.target(&request.input).0 {
+        let details = audit.target(&request.input).0;
+        if details.is_empty() {
+            rejection = check_readable(&request.input).err();
+        }
+        for (name, value) in details {
             call.audit.record(name, value);
         }
     }
@@ -61,6 +70,9 @@ async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::Sqs
     let none = || Status::unimplemented("this node does not serve SQS requests");
     let actions = call.service.actions.as_ref().ok_or_else(none)?;
     let tenant = call.tenant(&node, &request.tenant).await?;
+    if let Some(error) = rejection {
+        return Ok(reject(call, error).await);
+    }
     if let Some(owner) = audit.topic_owner(&request.input, &node, tenant)
         && owner != tenant
     {
@@ -77,6 +89,10 @@ async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::Sqs
     let source = call.caller.scope.and(call.caller.source);
     // Only the outcome names the other tenant, so a disconnect must not cancel it. A cancelled receive returns nothing.
     let must_finish = is_audited && other_owner.is_some() && request.action != "ReceiveMessage";
+    if must_finish && !call.service.detached_actions.has_room(tenant) {
+        let message = "Too many requests for the queues of other tenants are in progress.";
+        return Ok(reject(call, SqsError::new(ErrorCode::RequestThrottled, message)).await);
+    }
     let actions = Arc::clone(actions);
     let mut event = std::mem::take(&mut call.audit);
     let running = async move {
@@ -95,8 +111,7 @@ async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::Sqs
         response
     };
     let response = if must_finish {
-        #[expect(clippy::disallowed_methods, reason = "the task ends with one action")]
-        let task = tokio::spawn(running);
+        let task = call.service.detached_actions.spawn(tenant, running);
         task.await
             .map_err(|_| Status::internal("the action was interrupted"))?
     } else {
@@ -112,6 +127,25 @@ async fn run(call: &mut Call<'_>, request: wire::SqsRequest) -> Result<wire::Sqs
     Ok(wire::SqsResponse {
         result: Some(result),
     })
+}
+
+/// An action accepts some JSON that the audit log cannot read, such as an unknown field with the number `1e999`. Such a
+/// request would run without its target in the record.
+fn check_readable(input: &[u8]) -> Result<(), SqsError> {
+    match serde_json::from_slice::<Map<String, Value>>(input) {
+        Err(error) if !input.is_empty() => {
+            Err(SqsError::new(ErrorCode::Serialization, error.to_string()))
+        }
+        Ok(_) | Err(_) => Ok(()),
+    }
+}
+
+/// Records that an action did not run, and returns its response.
+async fn reject(call: &mut Call<'_>, error: SqsError) -> wire::SqsResponse {
+    call.audit.finish(error.code.shape().name).await;
+    wire::SqsResponse {
+        result: Some(error_result(error)),
+    }
 }
 
 fn error_result(error: SqsError) -> SqsResult {
