@@ -6,7 +6,7 @@ use hikyaku_metadata::Limit;
 use serde_json::json;
 
 use crate::signers::{ALICE, BOB, act, ask, code};
-use crate::tenant_isolation::url_of;
+use crate::tenant_isolation::{arn_of, url_of};
 use crate::topics::fixture::{Fixture, open_to_all};
 
 /// More requests than fit into Bob's quota.
@@ -97,4 +97,36 @@ async fn a_heartbeat_in_a_tag_is_counted_and_leaves_room_for_new_queues() {
     });
     assert_eq!(counts.sum::<usize>(), FLOOD);
     assert_eq!(fixture.0.records.audit_stats().dropped_quota, 0);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_flood_on_a_shared_topic_is_throttled_before_a_record_loses_its_policy() {
+    let fixture = start().await;
+    let shared = json!({ "Name": "t", "Attributes": open_to_all("*") });
+    let topic = fixture.sns(ALICE, "CreateTopic", shared).await["TopicArn"].take();
+    let subscription = fixture
+        .subscribe(BOB, topic.as_str().unwrap(), &arn_of(BOB, "q"))
+        .await;
+    let mut accepted = 0;
+    for number in 0..20 {
+        let statement = json!({ "Sid": format!("{number:07000}"), "Effect": "Allow", "Principal": "*", "Action": "*" });
+        let policy = json!({ "Statement": statement }).to_string();
+        let members =
+            json!({ "TopicArn": topic, "AttributeName": "Policy", "AttributeValue": policy });
+        match fixture.try_sns(BOB, "SetTopicAttributes", members).await {
+            Ok(_) => accepted += 1,
+            Err((code, message)) => assert!(code.contains("Throttl"), "{code}: {message}"),
+        }
+    }
+
+    let mut records = fixture
+        .audited(|record| record.action == "SetTopicAttributes")
+        .await;
+    records.retain(|record| {
+        record.outcome.as_deref() == Some("Ok") && record.details.contains_key("policy")
+    });
+    assert_eq!(records.len(), accepted);
+    assert!(accepted > 5, "{accepted}");
+    let members = json!({ "SubscriptionArn": subscription });
+    fixture.sns(BOB, "Unsubscribe", members).await;
 }

@@ -84,7 +84,7 @@ pub(super) struct State {
     appending_since: Option<Instant>,
     pub(super) limits: RateLimits,
     pub(super) quotas: Quotas,
-    counters: Counters,
+    pub(super) counters: Counters,
     pub(super) stats: AuditStats,
     /// When the log last reported a dropped record.
     warned_at: Option<Instant>,

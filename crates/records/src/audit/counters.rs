@@ -23,6 +23,9 @@ const ROOM_BYTES_MAX: u64 = 4 << 20;
 /// Counters with all details may fill one of this many parts of the room.
 const DETAILED_PARTS: usize = 4;
 
+/// More than a record grows by between its intent and its outcome.
+const OUTCOME_BYTES: usize = 128;
+
 /// The detail with the number of requests that a record stands for.
 const COUNT: &str = "count";
 
@@ -44,7 +47,7 @@ pub(super) enum Kept {
     Everything,
     /// The names of the caller and of the resource, but no parameters.
     Names,
-    /// The action, its outcome and the tenants.
+    /// The action, its outcome, the tenants, and the name of another tenant's resource.
     Action,
 }
 
@@ -62,7 +65,7 @@ type Room = (Account, Option<String>);
 impl Counters {
     /// Counts a request with as many details as fit.
     pub(super) fn count(&mut self, mut record: AuditRecord, quota_bytes: u64) -> Kept {
-        let room_bytes = (quota_bytes / QUOTA_PARTS).clamp(ROOM_BYTES_MIN, ROOM_BYTES_MAX) as usize;
+        let room_bytes = room_bytes(quota_bytes);
         let resource = record.replaced_resource();
         if self.count_within(&record, resource.as_ref(), room_bytes / DETAILED_PARTS) {
             return Kept::Everything;
@@ -71,10 +74,23 @@ impl Counters {
         if self.count_within(&record, resource.as_ref(), room_bytes) {
             return Kept::Names;
         }
-        // These counters need no limit, because there are few actions and outcomes.
+        // These counters need no limit, because the caller cannot add actions, outcomes or resources of others.
         record.omit_names();
         self.count_within(&record, None, usize::MAX);
         Kept::Action
+    }
+
+    /// Whether a request for a resource of `owner` that is about to run could be counted with all its details.
+    pub(super) fn has_detailed_room(
+        &self,
+        intent: &AuditRecord,
+        owner: &str,
+        quota_bytes: u64,
+    ) -> bool {
+        let room = (Account::of(&intent.actor), Some(owner.to_owned()));
+        let used_bytes = self.bytes_by_room.get(&room).copied().unwrap_or(0);
+        used_bytes + key_of(intent).len() + OUTCOME_BYTES
+            <= room_bytes(quota_bytes) / DETAILED_PARTS
     }
 
     /// Returns false if the request is no repeat, and would fill its room beyond `bytes_max`.
@@ -132,6 +148,10 @@ impl Counters {
         record.details.insert(COUNT.to_owned(), count.to_string());
         Some(record)
     }
+}
+
+fn room_bytes(quota_bytes: u64) -> usize {
+    (quota_bytes / QUOTA_PARTS).clamp(ROOM_BYTES_MIN, ROOM_BYTES_MAX) as usize
 }
 
 fn key_of(record: &AuditRecord) -> Bytes {
@@ -246,5 +266,26 @@ mod tests {
         let mut foreign = tagging(0, "a");
         foreign.tenant = Some("owner".to_owned());
         assert_eq!(counters.count(foreign, 0), Kept::Everything);
+    }
+
+    #[test]
+    fn varied_callers_do_not_hide_the_resource_of_another_tenant() {
+        let mut counters = Counters::default();
+        let foreign = |queue: usize, caller: usize| {
+            let mut record = tagging(queue, "a");
+            record.tenant = Some("owner".to_owned());
+            record.actor.name = Some(format!("{caller:01000}"));
+            record
+        };
+        for caller in 0..300 {
+            counters.count(foreign(0, caller), 0);
+        }
+        assert!(take_counts(&mut counters).len() < 250);
+
+        assert_eq!(counters.count(foreign(1, 0), 0), Kept::Action);
+
+        let stored = counters.take_due().unwrap();
+        assert_eq!(stored.actor.tenant.as_deref(), Some("caller"));
+        assert_eq!(stored.details["queue"], foreign(1, 0).details["queue"]);
     }
 }

@@ -126,6 +126,12 @@ impl AuditRecord {
         self.details.contains_key("policy")
     }
 
+    /// The owner of the resource, if the caller belongs to another tenant.
+    pub(super) fn other_tenant(&self) -> Option<&String> {
+        let caller = self.actor.tenant.as_ref()?;
+        self.tenant.as_ref().filter(|owner| *owner != caller)
+    }
+
     /// Identifies the resource, if the request replaces its policy or state. The order of such requests matters.
     pub(super) fn replaced_resource(&self) -> Option<Bytes> {
         if !self.has_policy() && !self.details.contains_key("state") {
@@ -153,14 +159,18 @@ impl AuditRecord {
         self.details.insert(TRUNCATED.to_owned(), true.to_string());
     }
 
-    /// Omits the names of the resource and of the caller.
+    /// Omits the names of the resource and of the caller. The name of another tenant's queue or topic stays, because the
+    /// caller cannot create more of those.
     pub(super) fn omit_names(&mut self) {
         self.actor.name = None;
         // A tenant names its own roles, whereas operators have a fixed set.
         if self.actor.tenant.is_some() {
             self.actor.role = None;
         }
-        self.details.retain(|name, _| name == TRUNCATED);
+        let is_foreign = self.other_tenant().is_some();
+        self.details.retain(|name, _| {
+            name == TRUNCATED || (is_foreign && matches!(name.as_str(), "queue" | "topic"))
+        });
     }
 
     /// Its line in an entry.

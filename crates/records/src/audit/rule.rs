@@ -10,7 +10,8 @@ pub enum AuditRule {
     StoredOrCounted,
     /// Its intent fits into the quota and into the node's buffer. For requests that cannot revoke access.
     Buffered,
-    /// Nothing. For requests that repair the cluster, free space or may revoke access.
+    /// Nothing. For requests that repair the cluster, free space or may revoke access. Only a flood of
+    /// changes to another tenant's resources is throttled.
     Always,
 }
 

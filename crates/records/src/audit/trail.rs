@@ -27,6 +27,9 @@ const UNCERTAIN: [&str; 6] = [
     "Unavailable",
 ];
 
+/// The actions on another tenant's resource that only take access away, and therefore always run.
+const REVOCATIONS: [&str; 2] = ["RemoveTopicPermission", "Unsubscribe"];
+
 /// The request must not run, because its intent could not be recorded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum AuditError {
@@ -93,7 +96,7 @@ impl AuditTrail {
         }
         self.intent_tenant.clone_from(&self.record.tenant);
         if let Some(quota) = self.exhausted_quota(&self.action_share()) {
-            if !is_throttled(rule, &quota) {
+            if !is_throttled(rule, &quota) && !self.would_hide_details_from_owner(&quota) {
                 return self.begin_without_intent(rule);
             }
             let rejections = self.records.node.limit_rejections();
@@ -131,6 +134,19 @@ impl AuditTrail {
             buffer.lock().stats.delayed += 1;
         }
         Ok(())
+    }
+
+    /// Whether the request changes another tenant's resource, and its counted record would lack details.
+    fn would_hide_details_from_owner(&self, quota: &Quota) -> bool {
+        let record = &self.record;
+        // The admin port makes a queue's owner the affected tenant only in the outcome.
+        let Some(owner) = record.other_tenant().or(record.details.get("queue_owner")) else {
+            return false;
+        };
+        let state = self.records.audit_buffer.lock();
+        let quota_bytes = state.quotas.bytes(quota);
+        !REVOCATIONS.contains(&record.action.as_str())
+            && !state.counters.has_detailed_room(record, owner, quota_bytes)
     }
 
     /// Lets a request run that is recorded only afterwards.
