@@ -379,11 +379,11 @@ tests:
             exp_annotations: {summary: q has skipped messages for a subscriber that is full}
       - {alertname: HikyakuSubscriberSkipped, eval_time: 30m, exp_alerts: []}
 
-  - name: audit records are dropped once, for two of three reasons
+  - name: audit records are dropped once, and those of rejected requests all the time
     interval: 1m
     input_series:
       - {series: 'hikyaku_audit_records_dropped_total{namespace="n", release="q", pod="q-0", reason="buffer_full"}', values: 0x10 1x30}
-      - {series: 'hikyaku_audit_records_dropped_total{namespace="n", release="q", pod="q-0", reason="rate_limit"}', values: 7x40}
+      - {series: 'hikyaku_audit_records_dropped_total{namespace="n", release="q", pod="q-0", reason="rate_limit"}', values: 0+100x40}
       - {series: 'hikyaku_web_identity_unaudited_sessions_total{namespace="n", release="q", pod="q-1"}', values: 0x10 1x30}
     alert_rule_test:
       - {alertname: HikyakuAuditRecordsDropped, eval_time: 10m, exp_alerts: []}

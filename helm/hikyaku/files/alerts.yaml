@@ -185,7 +185,7 @@ groups:
           summary: "Requests of tenant {{ $labels.tenant }} are being rejected by its {{ $labels.limit }} limit"
       - alert: HikyakuAuditRecordsDropped
         expr: |
-          sum by (namespace, release, reason) (increase(hikyaku_audit_records_dropped_total[15m])) > 0
+          sum by (namespace, release, reason) (increase(hikyaku_audit_records_dropped_total{reason!="rate_limit"}[15m])) > 0
           or label_replace(
             sum by (namespace, release) (increase(hikyaku_web_identity_unaudited_sessions_total[15m])) > 0,
             "reason", "sessions", "", "")
