@@ -101,7 +101,7 @@ pub async fn add_rules(
     }
 }
 
-fn targets(bus: &str, rule: usize, target: impl Fn(usize) -> Value) -> Value {
+pub fn targets(bus: &str, rule: usize, target: impl Fn(usize) -> Value) -> Value {
     let targets = (0..5).map(|position| {
         let mut target = target(5 * rule + position);
         target["Id"] = position.to_string().into();

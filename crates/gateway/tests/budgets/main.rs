@@ -10,9 +10,13 @@ mod events;
 #[expect(dead_code, reason = "the other tests use the rest")]
 #[path = "../gateway/harness.rs"]
 mod harness;
+mod identity;
 mod meter;
 mod requests;
 mod scheduler;
+#[expect(dead_code, reason = "the other tests use the rest")]
+#[path = "../gateway/signers.rs"]
+mod signers;
 mod sns;
 mod sqs;
 mod stored;

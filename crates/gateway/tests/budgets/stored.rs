@@ -124,7 +124,7 @@ fn many_decisions_keep_the_budgets() {
 }
 
 /// Subscribes the queues `q0`, `q1` and so on to `topic`. Their dead-letter queue is `dead`.
-async fn subscribe_costly_queues(world: &World) {
+pub async fn subscribe_costly_queues(world: &World) {
     create(world, "dead", json!({})).await;
     world
         .prepare(sns("CreateTopic", &costly_topic("topic")))
