@@ -33,7 +33,7 @@ use hikyaku_tasks::Mutex;
 
 use crate::ports::Clock;
 use day_offset::{DayOffset, WallClocks};
-use outage::{Outage, SHORT_OUTAGE_MS_MAX};
+use outage::{Outage, SHORT_OUTAGE_MS_MAX, offset_of};
 
 /// How far a replica's estimate may be ahead of a log time that it hears, since clocks run at different
 /// rates, in microseconds.
@@ -463,11 +463,6 @@ impl State {
         let day_ms = time_ms.saturating_add_signed(self.day_offset.confirmed_ms()?);
         Some(DatedTime { time_ms, day_ms })
     }
-}
-
-/// The time of day minus log time; `None` if the time of day is not known.
-fn offset_of(time: DatedTime) -> Option<i64> {
-    (time.day_ms > 0).then(|| time.day_ms.cast_signed() - time.time_ms.cast_signed())
 }
 
 /// The median; of an even number of values, the lower one of the two in the middle.

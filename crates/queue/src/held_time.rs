@@ -4,7 +4,10 @@
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
-use crate::partition::clock_steps::STEP_MS_MAX;
+
+/// A smaller change of the time of day is no step, in ms. It arises when a clock is first synchronized, or a virtual machine
+/// was paused.
+pub const STEP_MS_MAX: u64 = 30_000;
 
 /// See the module. The default means that the time of day follows the wall clocks.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

@@ -55,7 +55,7 @@ pub use descriptor::{
 pub use extensions::{ExtensionTag, Extensions};
 pub use format::{Feature, FormatLevel};
 pub use handle::{HandleKey, HandleSealer, InvalidHandle, ReceiptHandle};
-pub use held_time::{HeldTime, shortest_outage_ms};
+pub use held_time::{HeldTime, STEP_MS_MAX, shortest_outage_ms};
 pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, SubscriptionId};
 pub use limits::{DeliveryLimits, LIMITED_GROUPS_MAX, Limit, Rate};
 pub use messages::live_run::LiveRun;
@@ -72,7 +72,6 @@ pub use outbox::flows::Flow;
 pub use outbox::statistics::{DeliveryCounts, StatisticsPage, SubscriptionStatus};
 pub use outbox::{Item, Outboxes};
 pub use partition::Partition;
-pub use partition::clock_steps::STEP_MS_MAX;
 pub use partition::unreadable::BodyUse;
 pub use replay::{ReplayItem, ReplayOrder, ReplayPage, ReplayProgress, ReplayState, ReplayStep};
 pub use reply::{

@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use hikyaku_cluster::ConditionKind;
 
-use super::driver::{Driver, EVENTUALLY};
+use super::driver::Driver;
 use super::histories::Histories;
-use super::outage::{AFTER_DUE, BEFORE_DUE, TOLERANCE, expect};
+use super::outage::{AFTER_DUE, BEFORE_DUE, TOLERANCE, accept_time, expect};
 use crate::events::outage::PendingTicks;
 use crate::options::client::Message;
 use crate::options::timed::TimedQueue;
@@ -119,29 +119,6 @@ pub fn a_clock_stood_still_during_an_outage(seed: u64) -> Outcome {
     accept_time(&mut cluster);
     delayed.expect_when_due(&mut cluster);
     cluster.finish()
-}
-
-/// Accepts the wall clocks as an operator does. Only leaders can accept them, so this repeats until no node has a doubt.
-pub(super) fn accept_time(cluster: &mut Driver) {
-    const ATTEMPTS_MAX: usize = 10;
-    cluster.expect_progress(&[cluster.router()], EVENTUALLY);
-    for _ in 0..ATTEMPTS_MAX {
-        cluster.call(cluster.router(), async |node, _| {
-            Some(node.accept_time().await)
-        });
-        // Conditions are updated every second.
-        cluster.run_for(Duration::from_secs(2));
-        let doubt = |number| {
-            cluster
-                .node(number)
-                .conditions()
-                .detail(ConditionKind::TimeUncertain)
-        };
-        if cluster.running().into_iter().find_map(doubt).is_none() {
-            return;
-        }
-    }
-    panic!("the time stays uncertain");
 }
 
 /// A message with a long delay. The ledger of its queue rejects an early delivery.

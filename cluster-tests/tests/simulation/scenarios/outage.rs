@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use futures_util::future::join_all;
+use hikyaku_cluster::ConditionKind;
 
-use super::clocks::accept_time;
-use super::driver::Driver;
+use super::driver::{Driver, EVENTUALLY};
 use crate::events::outage::PendingTicks;
 use crate::options::client::{Client, Message};
 use crate::options::timed::TimedQueue;
@@ -93,6 +93,29 @@ pub fn three_days(seed: u64) -> Outcome {
         }
     });
     cluster.finish()
+}
+
+/// Accepts the wall clocks as an operator does. Only leaders can accept them, so this repeats until no node has a doubt.
+pub(super) fn accept_time(cluster: &mut Driver) {
+    const ATTEMPTS_MAX: usize = 10;
+    cluster.expect_progress(&[cluster.router()], EVENTUALLY);
+    for _ in 0..ATTEMPTS_MAX {
+        cluster.call(cluster.router(), async |node, _| {
+            Some(node.accept_time().await)
+        });
+        // Conditions are updated every second.
+        cluster.run_for(Duration::from_secs(2));
+        let doubt = |number| {
+            cluster
+                .node(number)
+                .conditions()
+                .detail(ConditionKind::TimeUncertain)
+        };
+        if cluster.running().into_iter().find_map(doubt).is_none() {
+            return;
+        }
+    }
+    panic!("the time stays uncertain");
 }
 
 /// Consumes until a message is delivered. The ledger rejects what is early or expired.

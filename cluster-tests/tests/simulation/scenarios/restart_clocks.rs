@@ -5,9 +5,10 @@ use std::time::Duration;
 use hikyaku_cluster::ConditionKind;
 use serde_json::json;
 
-use super::clocks::{Delayed, accept_time};
+use super::clocks::Delayed;
 use super::driver::{Driver, EVENTUALLY};
 use super::histories::Histories;
+use super::outage::accept_time;
 use crate::events::outage::PendingTicks;
 use crate::options::client::Message;
 use crate::options::replays::{Archive, consume};
@@ -57,8 +58,19 @@ pub fn sends_during_the_hold(seed: u64) -> Outcome {
     let fresh = Fresh::send(&mut cluster);
 
     restart_all(&mut cluster, |_| {});
-    let group = cluster.random_group();
-    let (leader, _) = cluster.roles(group);
+    let leader = cluster.wait("a leader that holds the outage", EVENTUALLY, |cluster| {
+        let doubt = |number: u64| {
+            cluster
+                .node(number)
+                .conditions()
+                .detail(ConditionKind::TimeUncertain)
+        };
+        let leader = cluster
+            .running()
+            .into_iter()
+            .find(|number| doubt(*number).is_some());
+        leader.ok_or("no node reports it".to_owned())
+    });
     cluster.kill(leader);
     cluster.start(leader);
     expect_hold(&mut cluster);

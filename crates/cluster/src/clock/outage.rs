@@ -7,8 +7,6 @@
 use hikyaku_queue::{FormatLevel, HeldTime, STEP_MS_MAX, shortest_outage_ms};
 use hikyaku_raft::DatedTime;
 
-use super::offset_of;
-
 /// The longest outage that counts at once, in milliseconds.
 pub const SHORT_OUTAGE_MS_MAX: u64 = 15 * 60 * 1_000;
 
@@ -78,6 +76,11 @@ impl Outage {
             day_ms: note.day_ms.saturating_add(counted_ms),
         }
     }
+}
+
+/// The time of day minus log time; `None` if the time of day is not known.
+pub fn offset_of(time: DatedTime) -> Option<i64> {
+    (time.day_ms > 0).then(|| time.day_ms.cast_signed() - time.time_ms.cast_signed())
 }
 
 /// Whether the time of day has jumped against log time between two times of one group.

@@ -477,7 +477,12 @@ impl LeaderTask {
             let is_crowded =
                 self.message_rates.latest().is_busy() || state_bytes > CROWDED_STATE_BYTES;
             self.crowded.store(is_crowded, Ordering::Relaxed);
-            if self.serving && (due || self.has_unlogged_jump() || self.is_space_entry_due(now)) {
+            if self.serving
+                && (due
+                    || self.has_unlogged_jump()
+                    || self.has_unlogged_level()
+                    || self.is_space_entry_due(now))
+            {
                 let command = self.own_command(QueueId(0), Operation::Housekeep);
                 self.enqueue(own_call(command));
             }

@@ -121,6 +121,33 @@ async fn a_new_cluster_needs_no_finalization_after_a_restart_during_its_bootstra
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_idle_partition_logs_the_level_that_holds_outages() {
+    let wires = Wires::default();
+    let disks = disks();
+    let start = |node: u64| NodeBuilder::founder(&wires, node, &disks[node as usize - 1]).start();
+    let nodes = [start(1).await, start(2).await];
+    // By then the cluster is no longer new.
+    sleep(Duration::from_secs(90)).await;
+    let late = start(3).await;
+    sleep(SETTLE).await;
+    let orders = queue(&nodes[0], "orders", false).await;
+    send(&nodes[0], &orders, vec![message(1)]).await;
+    sleep(SETTLE).await;
+    let partition = nodes[0].router().partition(orders.descriptor.spread[0]);
+    let partition = partition.expect("hosted");
+    let level = || {
+        partition
+            .group()
+            .with_machine(|machine| machine.0.format_level())
+    };
+    assert!(!level().supports(Feature::HeldOutages));
+
+    late.finalize(false).await.expect("has a leader");
+    sleep(SETTLE).await;
+    assert_eq!(level(), FormatLevel::LATEST);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     let (wires, disks) = (Wires::default(), disks());
     let start = |node: u64| NodeBuilder::founder(&wires, node, &disks[node as usize - 1]).start();

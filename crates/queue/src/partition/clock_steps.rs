@@ -6,13 +6,9 @@
 
 use super::Partition;
 use crate::format::Feature;
-use crate::held_time::{HeldTime, shortest_outage_ms};
+use crate::held_time::{HeldTime, STEP_MS_MAX, shortest_outage_ms};
 use crate::ids::QueueId;
 use crate::slice::option_state::OptionState;
-
-/// A smaller change of the time of day is no step, in ms. It arises when a clock is first synchronized, or a virtual machine
-/// was paused.
-pub const STEP_MS_MAX: u64 = 30_000;
 
 /// After a shorter step back, keyed timers wait for the time of their next tick, so that none fires twice. In ms.
 const TICK_WAIT_MS_MAX: u64 = 15 * 60 * 1_000;

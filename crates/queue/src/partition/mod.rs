@@ -12,7 +12,7 @@ mod agenda;
 mod backup;
 mod checkpoint;
 mod chosen;
-pub mod clock_steps;
+mod clock_steps;
 mod dead_letters;
 mod emit;
 mod forced;

@@ -73,6 +73,15 @@ impl LeaderTask {
         next.sets_held.is_some() || (has_jumped && logged.level.supports(Feature::ClockSteps))
     }
 
+    /// Whether a partition that is in use has yet to log that outages are held. After a restart, its leader may serve
+    /// before the catalogue knows the format level.
+    pub(super) fn has_unlogged_level(&self) -> bool {
+        let logged = self.logged().level;
+        logged.supports(Feature::WallClockTime)
+            && !logged.supports(Feature::HeldOutages)
+            && self.view.catalogue.formats().supports(Feature::HeldOutages)
+    }
+
     fn logged(&self) -> Logged {
         self.group.with_machine(|machine| Logged {
             offset_ms: machine.0.day_offset_ms(u64::MAX),
