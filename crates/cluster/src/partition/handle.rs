@@ -15,7 +15,7 @@ use super::call::{Answered, Call, SubmitError};
 use super::holders::Holders;
 use super::message_rates::{LatestRates, MessageCounts, MessageRates};
 use super::unconfirmed_deliveries::UnconfirmedDeliveries;
-use super::unreadable::Withheld;
+use super::unreadable::{Withheld, parse_body};
 use crate::clock::LogClock;
 use crate::consumer::Consumer;
 use crate::consumption::ConsumptionTable;
@@ -182,11 +182,11 @@ impl PartitionHandle {
         let mut withheld = Withheld::default();
         for ((delivery, body), dates) in deliveries.iter().zip(read.bodies).zip(dates) {
             let (moved_at_ms, first_received_at_ms) = dates;
-            if withheld.add_if_blocked(delivery, self) {
+            if withheld.add_if_blocked(delivery, &self.group) {
                 continue;
             }
             let parse = |(body, permit)| Some((unstamp_with_digest(body)?, permit));
-            match self.parse_body(delivery.body(), body, parse) {
+            match parse_body(&self.group, delivery.body(), body, parse) {
                 Some(((sent_at_ms, body), permit)) => {
                     let mut delivery = delivery.clone();
                     delivery.first_received_at = first_received_at_ms;
@@ -198,7 +198,7 @@ impl PartitionHandle {
                         permit,
                     });
                 }
-                None => withheld.add_unreadable(delivery, self),
+                None => withheld.add_unreadable(delivery, &self.group),
             }
         }
         // An empty response would claim that the queue is empty. Routers of every release repeat a receive that had no room.
@@ -239,7 +239,9 @@ impl PartitionHandle {
             .into_iter()
             .zip(read.bodies)
             .map_while(|((index, ordinal), body)| {
-                self.parse_body(Name { index, ordinal }, body, |(body, ())| unstamp(body))
+                parse_body(&self.group, Name { index, ordinal }, body, |(body, ())| {
+                    unstamp(body)
+                })
             });
         bodies.collect()
     }

@@ -7,7 +7,7 @@ use hikyaku_queue::{
 
 use super::batch::unstamp;
 use super::handle::{PartitionHandle, up_to};
-use super::unreadable::UnreadableMessage;
+use super::unreadable::{UnreadableMessage, parse_body};
 use crate::consumer::Consumer;
 
 /// Some messages that an operator looks at.
@@ -111,7 +111,7 @@ impl PartitionHandle {
         let next = if is_cut { last } else { next };
         let messages = peeked.into_iter().zip(dates).zip(read.bodies);
         let messages = messages.map(|((message, dates), body)| {
-            let body = self.parse_body(message.body(), body, |(body, ())| unstamp(body));
+            let body = parse_body(group, message.body(), body, |(body, ())| unstamp(body));
             let unreadable = body.is_none().then(|| UnreadableMessage {
                 id: UnreadableMessage::id_of(self.partition(), message.body()),
                 message_group: group

@@ -8,9 +8,9 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use hikyaku_queue::{Delivery, Name, PartitionId, Place, QueueKind, VisibilityChange};
-use hikyaku_raft::ReadError;
+use hikyaku_raft::{Group, ReadError};
 
-use super::handle::PartitionHandle;
+use crate::state_machines::PartitionMachine;
 
 /// How long an unreadable message is hidden before a receive tries it again, in ms. It is no whole number of seconds,
 /// because a returned message stays hidden only if its deadline differs from that of its receive.
@@ -56,10 +56,13 @@ impl UnreadableMessage {
 
 impl Withheld {
     /// Withholds a delivery if it follows an unreadable one of its FIFO group. Returns whether it does.
-    pub fn add_if_blocked(&mut self, delivery: &Delivery, partition: &PartitionHandle) -> bool {
+    pub fn add_if_blocked(
+        &mut self,
+        delivery: &Delivery,
+        partition: &Group<PartitionMachine>,
+    ) -> bool {
         let is_blocked = !self.blocked_groups.is_empty()
-            && partition
-                .message_group_of(delivery)
+            && message_group_of(partition, delivery)
                 .is_some_and(|group| self.blocked_groups.contains(&group));
         if is_blocked {
             self.returned.insert(delivery.name);
@@ -68,9 +71,9 @@ impl Withheld {
     }
 
     /// Withholds a delivery whose body cannot be read.
-    pub fn add_unreadable(&mut self, delivery: &Delivery, partition: &PartitionHandle) {
+    pub fn add_unreadable(&mut self, delivery: &Delivery, partition: &Group<PartitionMachine>) {
         let queue = delivery.receipt.queue;
-        let (kind, limits) = partition.group.with_machine(|machine| {
+        let (kind, limits) = partition.with_machine(|machine| {
             let kind = machine
                 .0
                 .descriptor(queue)
@@ -80,7 +83,7 @@ impl Withheld {
         let has_cap = limits.max_in_flight.is_some();
         if matches!(kind, Some(QueueKind::Fifo { .. })) {
             self.blocked_groups
-                .extend(partition.message_group_of(delivery));
+                .extend(message_group_of(partition, delivery));
         } else if has_cap || limits.max_in_flight_per_group.is_some() {
             // The message would keep its slot for ever. If its receives count, a backoff or a redrive policy frees the slot.
             return;
@@ -99,37 +102,34 @@ impl Withheld {
     }
 }
 
-impl PartitionHandle {
-    /// Parses a body that was read. If the read or the parser has failed, it lists the body as unreadable.
-    pub(super) fn parse_body<B, T>(
-        &self,
-        name: Name,
-        read: Result<B, ReadError>,
-        parse: impl FnOnce(B) -> Option<T>,
-    ) -> Option<T> {
-        let key = (name.index, name.ordinal);
-        let body = match read {
-            Ok(body) => body,
-            Err(error) => {
-                tracing::debug!(partition = self.partition.0, %name, %error, "failed to read a message body");
-                self.group.unreadable().note(key);
-                return None;
-            }
-        };
-        let parsed = parse(body);
-        if parsed.is_none() {
-            // This replica got the body empty, because it was beyond repair.
-            self.group.unreadable().note_lost(key);
+/// Parses a body that was read. If the read or the parser has failed, it lists the body as unreadable.
+pub(super) fn parse_body<B, T>(
+    partition: &Group<PartitionMachine>,
+    name: Name,
+    read: Result<B, ReadError>,
+    parse: impl FnOnce(B) -> Option<T>,
+) -> Option<T> {
+    let key = (name.index, name.ordinal);
+    let body = match read {
+        Ok(body) => body,
+        Err(error) => {
+            tracing::debug!(group = partition.id(), %name, %error, "failed to read a message body");
+            partition.unreadable().note(key);
+            return None;
         }
-        parsed
+    };
+    let parsed = parse(body);
+    if parsed.is_none() {
+        // This replica got the body empty, because it was beyond repair.
+        partition.unreadable().note(key);
     }
+    parsed
+}
 
-    fn message_group_of(&self, delivery: &Delivery) -> Option<Arc<str>> {
-        let place = Place {
-            head: delivery.name,
-            name: delivery.name,
-        };
-        self.group
-            .with_machine(|machine| machine.0.message_group_at(delivery.receipt.queue, place))
-    }
+fn message_group_of(partition: &Group<PartitionMachine>, delivery: &Delivery) -> Option<Arc<str>> {
+    let place = Place {
+        head: delivery.name,
+        name: delivery.name,
+    };
+    partition.with_machine(|machine| machine.0.message_group_at(delivery.receipt.queue, place))
 }

@@ -478,11 +478,11 @@ impl<M: Machine> Group<M> {
             .map(|(name, _)| *name)
             .collect();
         if !damaged.is_empty() {
-            let found = self
-                .core
-                .fetcher
-                .repair(self.core.id, &self.core.log, &damaged);
-            let found = found.await;
+            let may_be_transient = read
+                .bodies
+                .iter()
+                .any(|body| body.as_ref().is_err_and(ReadError::may_be_transient));
+            let found = self.core.fetch_for_reader(&damaged, may_be_transient).await;
             let first = std::mem::take(&mut read.bodies);
             for (name, body) in wanted.iter().zip(first) {
                 let fits = match found.get(name) {
@@ -498,6 +498,11 @@ impl<M: Machine> Group<M> {
             }
         }
         read.with_small_ones_copied()
+    }
+
+    /// The bodies that this replica could neither read nor fetch.
+    pub fn unreadable(&self) -> &UnreadableBodies {
+        &self.core.unreadable
     }
 
     /// The voters by replica id, with their nodes.

@@ -12,9 +12,10 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use hikyaku_backoff::Backoff;
 use hikyaku_proto::node as wire;
-use hikyaku_storage::{BodyName, Log};
+use hikyaku_storage::{BodyName, Log, ReadError};
 
 use crate::blocking::on_disk;
 use crate::group::GroupCore;
@@ -28,6 +29,35 @@ const AGAIN: Duration = Duration::from_secs(5);
 /// The pause after each round of repairs. A body that is damaged on all replicas is found by each node that
 /// is asked for it, which then asks the others. So the pause doubles while there are such bodies.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
+
+impl GroupCore {
+    /// Fetches and repairs bodies that a reader could not read here. A body counts as lost only while every such attempt
+    /// shows that all members lack it.
+    pub fn fetch_for_reader<'a>(
+        &'a self,
+        names: &'a [BodyName],
+        may_be_transient: bool,
+    ) -> BoxFuture<'a, Found> {
+        // Boxed, because every read of a body would otherwise hold this rare future.
+        Box::pin(async move {
+            let (found, responders) = self.fetcher.fetch(self.id, names).await;
+            self.fetcher.write(self.id, &self.log, found.clone()).await;
+            let is_certain = !may_be_transient && others(self).is_subset(&responders);
+            // Only these names were in the request to every member.
+            for &(entry, ordinal) in names.iter().take(ASKED_AT_ONCE) {
+                let name = (entry.index, ordinal);
+                if found.contains_key(&(entry, ordinal)) {
+                    self.unreadable.forget(name);
+                } else if is_certain {
+                    self.unreadable.note_lost(name);
+                } else {
+                    self.unreadable.note_uncertain(name);
+                }
+            }
+            found
+        })
+    }
+}
 
 /// Answers another node: the bodies that are whole here, up to `bytes_max`. One body always fits.
 pub async fn answer(
@@ -50,7 +80,10 @@ pub async fn answer(
             let Some(entry) = wanted.entry else {
                 continue;
             };
-            let Ok(body) = log.read_body(log_id(entry), wanted.ordinal) else {
+            let read = log.read_body(log_id(entry), wanted.ordinal);
+            // The body itself was not read and may be intact, so the caller must not give the body up.
+            answer.hosted &= !matches!(read, Err(ReadError::Io(_)));
+            let Ok(body) = read else {
                 continue;
             };
             bytes += body.len();
@@ -184,7 +217,7 @@ async fn repair_group(fetcher: &BodyFetcher, core: &GroupCore, names: &[BodyName
             );
             core.log.forget_damage(&nowhere);
             for (entry, ordinal) in nowhere {
-                core.unreadable.note_lost((entry.index, ordinal));
+                core.unreadable.note((entry.index, ordinal));
             }
         }
     }

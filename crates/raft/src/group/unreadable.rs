@@ -9,8 +9,6 @@ use std::time::Duration;
 use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
-use crate::group::Group;
-
 /// The most bodies that are listed. Others are listed when they are read after these are gone.
 const LISTED_MAX: usize = 4_096;
 
@@ -25,8 +23,15 @@ impl UnreadableBodies {
     }
 
     /// Lists a body that all other members lack too.
-    pub fn note_lost(&self, name: (u64, u32)) {
+    pub(crate) fn note_lost(&self, name: (u64, u32)) {
         self.insert(name, Some(Instant::now()));
+    }
+
+    /// Stops counting a body as lost, because an intact copy may exist.
+    pub(crate) fn note_uncertain(&self, name: (u64, u32)) {
+        if let Some(since) = self.0.lock().get_mut(&name) {
+            *since = None;
+        }
     }
 
     fn insert(&self, name: (u64, u32), lost_at: Option<Instant>) {
@@ -49,16 +54,9 @@ impl UnreadableBodies {
         self.0.lock().keys().copied().collect()
     }
 
-    /// Whether all members were found to lack a body at least this long ago.
+    /// Whether every read for at least this long has found that all members lack a body.
     pub fn is_lost_for(&self, name: (u64, u32), duration: Duration) -> bool {
         let since = self.0.lock().get(&name).copied().flatten();
         since.is_some_and(|since| since.elapsed() >= duration)
-    }
-}
-
-impl<M> Group<M> {
-    /// The bodies that this replica could neither read nor fetch.
-    pub fn unreadable(&self) -> &UnreadableBodies {
-        &self.core.unreadable
     }
 }

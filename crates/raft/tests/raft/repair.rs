@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use hikyaku_storage::{CrashKind, GroupId, LogConfig, SimDisk};
+use hikyaku_storage::{CrashKind, Fault, GroupId, LogConfig, Operation, SimDisk};
 use hikyaku_test_node::{LinkState, address};
 use tokio::time::Instant;
 
@@ -149,6 +149,46 @@ async fn a_body_that_no_member_has_stays_listed_until_all_members_have_answered(
     }
     setup.wires.between(1, 3, LinkState::Up);
     until("it is given up", || log.damages().bodies.is_empty()).await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_body_counts_as_lost_only_while_all_members_confirm_it() {
+    let setup = setup();
+    let disks = disks();
+    let (members, indexes) = filled(&setup, &disks).await;
+    for disk in &disks {
+        flip(disk, &body(10), 100);
+    }
+    let unreadable = members[0].groups[0].unreadable();
+    let is_lost = || unreadable.is_lost_for((indexes[10], 0), Duration::ZERO);
+    assert_eq!(read(&members[0], indexes[10]).await, None);
+    assert!(is_lost());
+
+    setup.wires.between(1, 3, LinkState::Drops);
+    assert_eq!(read(&members[0], indexes[10]).await, None);
+    assert!(!is_lost(), "node 3 may be able to read it again");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn the_last_copy_of_a_body_does_not_count_as_lost_after_a_read_error() {
+    let setup = setup();
+    let disks = disks();
+    let (members, indexes) = filled(&setup, &disks).await;
+    for disk in &disks[1..] {
+        flip(disk, &body(10), 100);
+    }
+    // The others cannot repair their copies from node 1.
+    setup.wires.unplug(1);
+    for _ in 0..100 {
+        disks[0].inject(Fault {
+            operation: Operation::Read,
+            after: 0,
+            error: std::io::ErrorKind::Other,
+        });
+    }
+    assert_eq!(read(&members[0], indexes[10]).await, None);
+    let unreadable = members[0].groups[0].unreadable();
+    assert!(!unreadable.is_lost_for((indexes[10], 0), Duration::ZERO));
 }
 
 /// Each node that is asked finds its own damage, and asks the others.

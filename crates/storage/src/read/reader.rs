@@ -292,6 +292,23 @@ impl Shared {
     }
 }
 
+/// What is wrong with a body whose bytes the disk did not return.
+const DISK_ERROR: &str = "the disk returned a read error";
+
+impl ReadError {
+    /// Whether the bytes of a body were not seen, so that they may be intact.
+    pub fn may_be_transient(&self) -> bool {
+        matches!(
+            self,
+            Self::Io(_)
+                | Self::Damaged {
+                    what: DISK_ERROR,
+                    ..
+                }
+        )
+    }
+}
+
 /// Where a body is wrong in a segment, and what is wrong with it.
 type Wrong = (u64, u64, &'static str);
 
@@ -307,7 +324,7 @@ pub(crate) fn body_of(copies: &[Copy], ordinal: u32) -> Result<Bytes, Option<Wro
             Ok(bytes) if crc32c::crc32c(&bytes) == line.crc => return Ok(Bytes::from(bytes)),
             Ok(_) => "a message body is corrupted",
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => "the file is truncated",
-            Err(_) => "the disk returned a read error",
+            Err(_) => DISK_ERROR,
         };
         // The place is that of the record, as the scrub reports it too: it is counted once.
         wrong = Some((copy.tag.epoch, copy.at.offset, what));
