@@ -33,17 +33,6 @@ impl Node {
         self.view().background.pace(tenant, weight, copies)
     }
 
-    /// Charges a tenant for copies that nobody waits for. The caller checks [`Self::throttles_copies`] first.
-    pub fn charge_copies(&self, tenant: TenantId, copies: u32) {
-        let weight = self.catalogue().limits_of(tenant).weight();
-        self.view().background.charge(tenant, weight, copies);
-    }
-
-    /// Whether a tenant is so far ahead of its rate that further copies are throttled.
-    pub fn throttles_copies(&self, tenant: TenantId) -> bool {
-        self.view().background.is_throttled(tenant)
-    }
-
     /// The use of this node's turns for background work.
     pub fn background_load(&self) -> BackgroundLoad {
         self.view().background.load()

@@ -101,25 +101,19 @@ impl Background {
         if copies == 0 || !self.is_contended(tenant) {
             return Ok(Duration::ZERO);
         }
-        let mut state = self.state();
-        let now = Instant::now();
-        let delay = state.delay(tenant, now);
+        let threads = Handle::current().metrics().num_workers().max(2) as u32;
+        let (mut state, now) = (self.state(), Instant::now());
+        if !state.paced_until.contains_key(&tenant) {
+            state.paced_until.retain(|_, until| *until > now);
+        }
+        let until = state.paced_until.entry(tenant).or_insert(now);
+        let delay = until.saturating_duration_since(now + COPIES_BURST);
         if delay > WAIT_MAX {
             return Err(NoTurn);
         }
-        state.charge(tenant, duration_of(copies, weight), now);
+        *until = now.max(*until)
+            + Duration::from_secs(copies.into()) / (COPIES_PER_THREAD * threads) / weight;
         Ok(delay)
-    }
-
-    /// Charges a tenant for copies that nobody waits for.
-    pub fn charge(&self, tenant: TenantId, weight: u32, copies: u32) {
-        self.state()
-            .charge(tenant, duration_of(copies, weight), Instant::now());
-    }
-
-    /// Whether a tenant is so far ahead of its rate that further copies are throttled.
-    pub fn is_throttled(&self, tenant: TenantId) -> bool {
-        self.state().delay(tenant, Instant::now()) > WAIT_MAX
     }
 
     /// The current use of turns.
@@ -137,25 +131,4 @@ impl Background {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock()
     }
-}
-
-impl State {
-    fn delay(&self, tenant: TenantId, now: Instant) -> Duration {
-        let until = self.paced_until.get(&tenant).unwrap_or(&now);
-        until.saturating_duration_since(now + COPIES_BURST)
-    }
-
-    fn charge(&mut self, tenant: TenantId, duration: Duration, now: Instant) {
-        if !self.paced_until.contains_key(&tenant) {
-            self.paced_until.retain(|_, until| *until > now);
-        }
-        let until = self.paced_until.entry(tenant).or_insert(now);
-        *until = now.max(*until) + duration;
-    }
-}
-
-/// How long so many copies take at the rate of a tenant with this weight.
-fn duration_of(copies: u32, weight: u32) -> Duration {
-    let threads = Handle::current().metrics().num_workers().max(2) as u32;
-    Duration::from_secs(copies.into()) / (COPIES_PER_THREAD * threads) / weight
 }

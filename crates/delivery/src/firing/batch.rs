@@ -9,12 +9,13 @@ use crate::Allowances;
 use crate::DuePage;
 use crate::routing::Command;
 use hikyaku_cluster::{CallError, Node};
-use hikyaku_metadata::{QueueRecord, TenantId};
+use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{AfterTick, TickGuard};
 use tokio::time::timeout;
 
 use super::tick::{DueTick, TickError};
 use crate::Delivery;
+use crate::costs::BYTES_PER_COPY;
 use crate::policy_work::charge_for_policies;
 use crate::routing::{Routed, Routing, RoutingError};
 
@@ -41,8 +42,6 @@ pub(super) struct Batch<'a> {
     pub command: Command<Option<Allowances<'a>>>,
     /// What the relay will deliver, for pacing.
     pub copies: u32,
-    /// The copies that count for the owners of topics instead.
-    pub foreign_copies: Vec<(TenantId, u32)>,
     /// Why a tick is postponed, if one is.
     pub postponement: Option<String>,
     /// For each tick that takes the place of skipped ones: its position, its timer, and their number.
@@ -139,9 +138,7 @@ impl<'a> Batch<'a> {
                 tick_ms,
                 then,
             });
-            batch.foreign_copies.extend(routed.foreign_copies());
-            batch.copies += routed.copies_of_tick();
-            batch.command.push(allowances, routed);
+            batch.push(routed, allowances);
             if batch.cost + routing_cost.load(Ordering::Relaxed) >= COST_MAX {
                 break;
             }
@@ -150,6 +147,13 @@ impl<'a> Batch<'a> {
             }
         }
         batch.unless_empty(Stall::Outdated)
+    }
+
+    fn push(&mut self, tick: Routed, allowances: Option<Allowances<'a>>) {
+        // Unlike that of a publish, the first copy counts too: no request has been charged for it.
+        let copies = tick.emission.routes.len().max(1) as u64;
+        self.copies += (copies + tick.stored_bytes() / BYTES_PER_COPY as u64) as u32;
+        self.command.push(allowances, tick);
     }
 
     fn unless_empty(self, stall: Stall) -> Result<Self, Stall> {

@@ -147,9 +147,6 @@ impl TickJob {
         }
         let mut errors = results.into_iter().filter_map(Result::err);
         let full = errors.find(|error| matches!(error, EmitError::BacklogFull(_)));
-        for (owner, copies) in batch.foreign_copies {
-            node.charge_copies(owner, copies);
-        }
         let pause = node.pace_copies(source.tenant, batch.copies);
         let reason = batch
             .postponement

@@ -14,15 +14,10 @@ use hikyaku_sns::request::WireMessage;
 use super::RoutingError;
 use super::fault::Fault;
 use super::resolution::{Delivery, DeliveryError, Resolution, TESTS_PER_ROUTE};
-use super::routed::ForeignRoutes;
 
 use crate::costs::SIGNED_COST;
 use crate::records::facts_of;
 use crate::{FanOut, Plan};
-
-/// On a bus that skips, so many routes through another tenant's topic count for the pacing of the sender. Further routes
-/// count for the topic's owner, so that its subscriptions cannot slow the bus.
-const SENDER_ROUTES_MAX: usize = 10;
 
 impl Resolution<'_> {
     /// The target counts as delivered at once. Its copies count for their subscriptions.
@@ -50,13 +45,6 @@ impl Resolution<'_> {
             .await
             .ok_or(Fault::Missing)?;
         let topic_arn = self.routing.canonical_arn(delivery.sender, delivery.target);
-        let tests =
-            plan.filter_tests(&[&message]) + plan.subscriptions.len() as u64 * TESTS_PER_ROUTE;
-        // Another tenant's subscriptions must not stop a bus that skips.
-        let may_leave_out = self.overflow.may_skip && topic.tenant != self.routing.source.tenant;
-        if may_leave_out {
-            self.check_foreign_topic(&plan, tests)?;
-        }
         let mut memory = BodyCharge::default();
         let charged = memory.grow_to(
             self.routing.node,
@@ -64,7 +52,7 @@ impl Resolution<'_> {
             plan.subscriptions.len() * ROUTE_BYTES,
         );
         charged.map_err(|NoMemory| RoutingError::NoMemory)?;
-        let fan_out = self.fan_out(&plan, &topic_arn, &message, tests).await?;
+        let fan_out = self.fan_out(&plan, &topic_arn, &message).await?;
         self.routed.needs_current_catalogue |= fan_out.has_unresolved_queue;
         self.routed.emission.matched.push(delivery.id);
         if fan_out
@@ -94,7 +82,6 @@ impl Resolution<'_> {
             may_skip: self.overflow.may_skip || skips_full_subscribers(self.routing.node, &topic),
             ..self.overflow
         };
-        let first_position = self.routed.emission.routes.len();
         for subscriber in fan_out.subscribers {
             self.routed
                 .emission
@@ -106,31 +93,6 @@ impl Resolution<'_> {
                     dead_letter: route.dead_letter,
                     overflow,
                 }));
-        }
-        let positions = first_position + SENDER_ROUTES_MAX..self.routed.emission.routes.len();
-        if may_leave_out && !positions.is_empty() {
-            self.routed.foreign_routes.push(ForeignRoutes {
-                tenant: topic.tenant,
-                positions,
-            });
-        }
-        Ok(())
-    }
-
-    /// Fails if the event leaves out this topic of another tenant.
-    fn check_foreign_topic(&mut self, plan: &Plan, tests: u64) -> Result<(), Fault> {
-        let subscriptions = plan.subscriptions.len();
-        if subscriptions > SENDER_ROUTES_MAX
-            && self.routing.node.throttles_copies(plan.topic.tenant)
-        {
-            return Err(Fault::rejected(
-                "the topic's owner exceeds its rate of copies",
-            ));
-        }
-        if !self.admit_foreign_topic(subscriptions, tests) {
-            return Err(Fault::rejected(
-                "the topic's subscriptions exceed the limits of one event",
-            ));
         }
         Ok(())
     }
@@ -152,11 +114,21 @@ impl Resolution<'_> {
         plan: &Plan,
         topic_arn: &str,
         message: &Message<'_>,
-        tests: u64,
-    ) -> Result<FanOut, RoutingError> {
+    ) -> Result<FanOut, DeliveryError> {
         let delivery = self.routing.delivery;
         let tenant = self.routing.source.tenant;
         let (subscriptions, messages) = (&plan.subscriptions, [message]);
+        let tests = plan.filter_tests(&messages) + subscriptions.len() as u64 * TESTS_PER_ROUTE;
+        // Another tenant's subscriptions must not stop a bus that skips.
+        if self.overflow.may_skip
+            && plan.topic.tenant != tenant
+            && !self.admit_foreign_topic(subscriptions.len(), tests)
+        {
+            return Err(Fault::rejected(
+                "the topic's subscriptions exceed the limits of one event",
+            )
+            .into());
+        }
         if self.spend(tests)? {
             return Ok(FanOut::with_cheap_filters(
                 delivery,

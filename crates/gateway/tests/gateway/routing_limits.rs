@@ -162,44 +162,16 @@ async fn start_with_topic_of_bob(subscriptions: usize) -> Fixture {
     fixture
 }
 
-async fn put_event_of_size(fixture: &Fixture, bytes: usize) {
-    let detail = json!({ "a": "x".repeat(bytes) }).to_string();
-    let event = json!({ "Entries": [{ "Source": "r", "DetailType": "d", "Detail": detail }] });
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_bus_that_skips_delivers_to_the_topic_of_a_throttled_tenant() {
+    let fixture = start_with_topic_of_bob(11).await;
+    // These copies take 11 s.
+    fixture.0.node.pace_copies(tenant(BOB), 110_000).unwrap();
+
+    let event = json!({ "Entries": [{ "Source": "r", "DetailType": "d", "Detail": "{}" }] });
     let output = fixture.events(ALICE, "PutEvents", event).await;
+
     assert_eq!(output["FailedEntryCount"], 0, "{output}");
-}
-
-#[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_wide_topic_behind_a_bus_that_skips_uses_the_rate_of_the_topics_owner() {
-    let fixture = start_with_topic_of_bob(30).await;
-    let node = &fixture.0.node;
-    let began = tokio::time::Instant::now();
-    // These copies use up the burst, so that each further one adds 0.1 ms to the delay.
-    for owner in [ALICE, BOB] {
-        node.pace_copies(tenant(owner), 2_500).unwrap();
-    }
-
-    put_event_of_size(&fixture, 49 << 10).await;
-
-    let charged_ms = [ALICE, BOB].map(|owner| {
-        let delay = node.pace_copies(tenant(owner), 1).unwrap();
-        (delay + began.elapsed()).as_millis()
-    });
-    assert_eq!(charged_ms, [50, 100]);
-}
-
-#[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_bus_that_skips_leaves_out_only_the_wide_topics_of_a_throttled_tenant() {
-    for (subscriptions, delivered) in [(10, 2), (11, 1)] {
-        let fixture = start_with_topic_of_bob(subscriptions).await;
-        // These copies take 11 s.
-        fixture.0.node.pace_copies(tenant(BOB), 110_000).unwrap();
-
-        put_event_of_size(&fixture, 1).await;
-        sleep(Duration::from_secs(1)).await;
-        put_event_of_size(&fixture, 1).await;
-
-        assert_eq!(fixture.drain(ALICE, "free").await, ["1", "1"]);
-        assert_eq!(fixture.drain(BOB, "q0").await.len(), delivered);
-    }
+    assert_eq!(fixture.drain(ALICE, "free").await, ["1"]);
+    assert_eq!(fixture.drain(BOB, "q0").await.len(), 1);
 }

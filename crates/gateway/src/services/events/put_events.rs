@@ -25,7 +25,7 @@ use hikyaku_sqs::message::stored::MessageId;
 
 use super::call::Call;
 use super::errors::{of_call, unavailable, unreadable};
-use crate::limits::pacing::wait_for_copies;
+use crate::limits::pacing::pace_copies;
 use crate::limits::quotas::{self, Quota, QuotaExceeded};
 
 /// An entry on its way.
@@ -250,14 +250,9 @@ impl<'a> Submission<'a> {
         if routed.needs_current_catalogue && !is_current {
             return Ok(None);
         }
-        if routed.needs_pacing() && !std::mem::replace(&mut self.is_paced, true) {
-            let paced = call.node.pace_copies(bus.tenant, routed.copies());
-            let delay = paced.map_err(|_| Rejection::Request(AwsError::throttled().into()))?;
-            // Before the wait, so that the events that are routed meanwhile see the charge.
-            for (owner, copies) in routed.foreign_copies() {
-                call.node.charge_copies(owner, copies);
-            }
-            wait_for_copies(call, delay).await;
+        if routed.stored_bytes() > 0 && !std::mem::replace(&mut self.is_paced, true) {
+            let paced = pace_copies(call, bus.tenant, routed.copies()).await;
+            paced.map_err(|error| Rejection::Request(error.into()))?;
         }
         match call.delivery.admit_routed(&mut routed).await {
             Ok(allowances) => Ok(Some((routed, allowances))),
