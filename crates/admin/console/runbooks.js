@@ -26,7 +26,7 @@ const RUNBOOKS = [
   },
   {
     signs: ["too few intact replicas"],
-    manual: "recovery.md#damaged-logs",
+    manual: "recovery.md#corrupted-logs",
     steps: [
       "Start all nodes. A group resumes by itself if an intact replica has all its entries.",
       "Otherwise preview a recovery: `hikyaku cluster recover --dry-run`.",
@@ -90,7 +90,7 @@ const RUNBOOKS = [
     signs: ["stale_volume"],
     manual: "recovery.md#volumes-from-older-images",
     steps: [
-      "The volume is an older image, or its log is damaged. Start all other nodes.",
+      "The volume is an older image, or its log is corrupted. Start all other nodes.",
       "Wait until its replicas are rebuilt before you stop any node.",
     ],
   },

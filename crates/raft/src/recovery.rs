@@ -11,6 +11,7 @@ use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::hosted_replica::Standing;
 use hikyaku_proto::node::peer_client::PeerClient;
@@ -34,6 +35,9 @@ const ORDER_LIMIT: Duration = Duration::from_secs(30);
 
 /// How much of that time a salvaged replica may spend on fetching bodies.
 const FETCH_LIMIT: Duration = Duration::from_secs(15);
+
+/// How much of that time it may spend on finding the nodes to fetch from.
+const PROBE_LIMIT: Duration = Duration::from_secs(5);
 
 /// A replica on a node that a forced recovery can continue from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -73,23 +77,56 @@ impl GroupCore {
     async fn fetch_damaged_bodies(&self) -> io::Result<()> {
         let salvaged = self.log.clone();
         on_disk(self.work, move || salvaged.check_newest_segment()).await?;
-        let mut fetched = 0;
-        let fetch_all = async {
-            let mut fetched_before = None;
-            // The list of damage is bounded, so a repair may reveal more.
-            while fetched_before.replace(fetched) != Some(fetched) {
-                let log = self.log.clone();
-                let names = on_disk(self.work, move || log.find_damaged_bodies()).await;
-                for names in names.chunks(ASKED_AT_ONCE) {
-                    fetched += self.fetcher.repair(self.id, &self.log, names).await.len();
+        let log = self.log.clone();
+        if on_disk(self.work, move || log.find_damaged_bodies())
+            .await
+            .is_empty()
+        {
+            return Ok(());
+        }
+        let nodes = self.nodes_with_open_replica().await;
+        let fetched = tokio::time::timeout(FETCH_LIMIT, self.fetch_all_from(&nodes)).await;
+        fetched.unwrap_or_else(|_| {
+            Err(io::Error::other(
+                "it is still fetching messages from the other replicas; run the command again",
+            ))
+        })
+    }
+
+    /// The other nodes that have an open replica of the group. A recovery begins only after all nodes that are not lost
+    /// have responded, so a silent node counts as lost.
+    async fn nodes_with_open_replica(&self) -> Vec<u64> {
+        let peers = &self.fetcher.peers;
+        let probe = |node: u64| async move {
+            let survivors = peers.survivors(node, PROBE_LIMIT).await.ok()?;
+            let is_open = |survivor: &Survivor| survivor.group == self.id && !survivor.has_failed;
+            survivors.iter().any(is_open).then_some(node)
+        };
+        let responses = join_all(peers.nodes().into_iter().map(probe)).await;
+        responses.into_iter().flatten().collect()
+    }
+
+    /// Succeeds once each damaged body is repaired, or all of `nodes` have responded that they lack it.
+    async fn fetch_all_from(&self, nodes: &[u64]) -> io::Result<()> {
+        // The list of damage is bounded, so a repair may reveal more.
+        let mut may_find_more = !nodes.is_empty();
+        while may_find_more {
+            may_find_more = false;
+            let log = self.log.clone();
+            let names = on_disk(self.work, move || log.find_damaged_bodies()).await;
+            for names in names.chunks(ASKED_AT_ONCE) {
+                // Boxed, because the future is large and rarely needed.
+                let fetch = Box::pin(self.fetcher.fetch_from(nodes.to_vec(), self.id, names));
+                let (found, responded) = fetch.await;
+                let is_complete = names.iter().all(|name| found.contains_key(name));
+                may_find_more |= !found.is_empty();
+                self.fetcher.write(self.id, &self.log, found).await;
+                if !is_complete && responded.len() < nodes.len() {
+                    return Err(io::Error::other(
+                        "a node that may have the last copy of a message did not respond; run the command again",
+                    ));
                 }
             }
-        };
-        let timed_out = tokio::time::timeout(FETCH_LIMIT, fetch_all).await.is_err();
-        if timed_out && fetched > 0 {
-            return Err(io::Error::other(
-                "it is still fetching messages from the other replicas; run the command again",
-            ));
         }
         Ok(())
     }

@@ -29,7 +29,16 @@ pub fn reduces_fault_tolerance(condition: &wire::Condition) -> bool {
 
 /// Whether a node reports that its disk stalls.
 pub fn has_stalled_disk(survey: &wire::Survey, node: u64) -> bool {
-    let kind = ConditionKind::DiskStalled.name();
+    reports(survey, node, ConditionKind::DiskStalled)
+}
+
+/// Whether a node reports that its volume lacks acknowledged writes.
+pub fn has_stale_volume(survey: &wire::Survey, node: u64) -> bool {
+    reports(survey, node, ConditionKind::StaleVolume)
+}
+
+fn reports(survey: &wire::Survey, node: u64, kind: ConditionKind) -> bool {
+    let kind = kind.name();
     let mut conditions = survey.conditions.iter();
     conditions.any(|condition| condition.node == node && condition.kind == kind)
 }

@@ -118,7 +118,9 @@ pub(crate) fn groups_without_quorum(survey: &wire::Survey) -> Vec<&wire::Group> 
 fn groups_with_damaged_majority(survey: &wire::Survey) -> Vec<&wire::Group> {
     let is_damaged = |group: &&wire::Group| {
         let voters = group.replicas.iter().filter(|replica| votes(replica));
-        group.leader.is_none() && voters.count() < quorum(group)
+        // A replica of which nothing is left is still listed as a voter.
+        let intact = voters.filter(|replica| !conditions::has_stale_volume(survey, replica.node));
+        group.leader.is_none() && intact.count() < quorum(group)
     };
     survey.groups.iter().filter(is_damaged).collect()
 }
@@ -421,6 +423,21 @@ mod tests {
             );
             assert!(problem.contains(&format!("{kind} (detail): ")), "{problem}");
             assert_eq!(may_fail(&survey), tolerated, "{kind}");
+        }
+    }
+
+    #[test]
+    fn voters_on_stale_volumes_do_not_count_as_intact() {
+        let mut survey = healthy();
+        survey.groups[0].leader = None;
+        for (node, advises_recovery) in [(1, false), (2, true)] {
+            survey.conditions.push(condition(node, "stale_volume"));
+            let text = problems(&survey).join("; ");
+            assert_eq!(
+                text.contains("too few intact replicas"),
+                advises_recovery,
+                "{text}"
+            );
         }
     }
 

@@ -72,9 +72,19 @@ impl BodyFetcher {
     /// Asks one node after the other for what is still missing. Also gives the nodes whose replica of the
     /// group has answered.
     pub async fn fetch(&self, group: u64, names: &[BodyName]) -> (Found, BTreeSet<u64>) {
+        self.fetch_from(self.peers.nodes(), group, names).await
+    }
+
+    /// Like [`Self::fetch`], from the given nodes only.
+    pub async fn fetch_from(
+        &self,
+        nodes: Vec<u64>,
+        group: u64,
+        names: &[BodyName],
+    ) -> (Found, BTreeSet<u64>) {
         let mut found = Found::new();
         let mut answered = BTreeSet::new();
-        for node in self.peers.nodes() {
+        for node in nodes {
             loop {
                 let missing = names.iter().filter(|name| !found.contains_key(name));
                 let missing: Vec<BodyName> = missing.take(ASKED_AT_ONCE).copied().collect();

@@ -12,7 +12,7 @@ use std::time::{Duration, UNIX_EPOCH};
 #[derive(Debug, Args)]
 pub struct Recover {
     /// A permanently lost node: its id, a prefix of its id, or its address. Repeat the flag for each lost node. Omit it
-    /// if all nodes are running but Raft groups have no quorum after damage to their logs or a restore from disk images.
+    /// if all nodes are running but Raft groups have no quorum after corruption of their logs or a restore from disk images.
     #[arg(long, value_name = "NODE")]
     lost: Vec<String>,
 
