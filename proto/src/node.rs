@@ -3895,7 +3895,7 @@ pub struct WantedBody {
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct BodiesResponse {
-    /// a replica of the group is open here
+    /// an open or failed replica of the group is here
     #[prost(bool, tag = "1")]
     pub hosted: bool,
     #[prost(message, repeated, tag = "2")]
@@ -3903,6 +3903,9 @@ pub struct BodiesResponse {
     /// there are more of those that were asked for
     #[prost(bool, tag = "3")]
     pub more: bool,
+    /// a read error would have cleared `hosted`; false before 0.21.0
+    #[prost(bool, tag = "4")]
+    pub reports_read_errors: bool,
 }
 /// What a replica has confirmed and may never take back: it votes in no term below `term`, and its log
 /// reaches `last`.

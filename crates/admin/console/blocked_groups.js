@@ -161,7 +161,7 @@ function groupRow() {
     setText(consumer, isInFlight ? (known ?? "unknown") : "");
     setText(waiting, count(Waiting));
     setText(receives, oldest ? count(oldest.ReceiveCount) : "");
-    setText(sent, oldest ? age(oldest.SentTimestamp) : "");
+    setText(sent, oldest?.SentTimestamp ? age(oldest.SentTimestamp) : "");
   };
   return { cells: [element("span", {}, badge), id, consumer, waiting, receives, sent], show };
 }

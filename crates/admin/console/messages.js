@@ -258,7 +258,8 @@ function messageRow() {
     setText(preview, message.Body.slice(0, PREVIEW_LENGTH));
     setText(group, originOf(message));
     setText(receives, count(Number(message.Attributes.ApproximateReceiveCount ?? 0)));
-    setText(sent, age(Number(message.Attributes.SentTimestamp)));
+    const sentAt = Number(message.Attributes.SentTimestamp);
+    setText(sent, sentAt ? age(sentAt) : "");
   };
   return { cells: [state, body, group, receives, sent], show };
 }

@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::hosted_replica::Standing;
 use hikyaku_proto::node::peer_client::PeerClient;
-use hikyaku_storage::{GroupId, Log, LogId};
+use hikyaku_storage::{GroupId, GroupLog, Log, LogId};
 use openraft::async_runtime::WatchReceiver;
 use tonic::{Code, Request};
 
@@ -23,7 +23,7 @@ use crate::blocking::on_disk;
 use crate::consensus::codec;
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
-use crate::group::fetch::ASKED_AT_ONCE;
+use crate::group::fetch::{ASKED_AT_ONCE, BodyFetcher};
 use crate::group::only_voter::Salvage;
 use crate::old_copy::progress::Progress;
 use crate::old_copy::remembered::RememberedReplicas;
@@ -33,7 +33,7 @@ use crate::transport::peers::Peers;
 /// How long a replica may take to become the only voter: it is closed and opened again.
 const ORDER_LIMIT: Duration = Duration::from_secs(30);
 
-/// How much of that time a salvaged replica may spend on fetching bodies.
+/// How much of that time a replica may spend on fetching bodies.
 const FETCH_LIMIT: Duration = Duration::from_secs(15);
 
 /// How much of that time it may spend on finding the nodes to fetch from.
@@ -50,9 +50,9 @@ pub struct Survivor {
     pub last: Option<(u64, u64)>,
     /// Its log lacks something that it had confirmed.
     pub is_old: bool,
-    /// It was given up and closed. It also counts as old, and `last` is the last entry that it has applied.
+    /// It was given up and closed. It also counts as old, and `last` is the last entry that it can apply.
     pub has_failed: bool,
-    /// The voters that it knows: one set, or two while they change; none in a replica without entries.
+    /// The voters that it knows: one set, or two while they change; none in a replica without entries, or that fails to open.
     pub voters: Vec<BTreeSet<u64>>,
     /// The highest term of the group that its node knows of.
     pub known_term: u64,
@@ -61,8 +61,13 @@ pub struct Survivor {
 impl GroupCore {
     /// Makes this replica the only voter of its group, without asking the others.
     pub async fn continue_alone(&self, above_term: u64, salvage: Salvage) -> io::Result<()> {
-        if self.log.is_in_salvaged_log() {
-            self.fetch_damaged_bodies().await?;
+        if salvage == Salvage::UpToFailure || self.log.is_in_salvaged_log() {
+            let chosen = ChosenReplica {
+                id: self.id,
+                log: self.log.clone(),
+                fetcher: self.fetcher.clone(),
+            };
+            chosen.fetch_damaged_bodies().await?;
         }
         let written = self.alone_order.give(above_term, salvage);
         // A core that died already is about to be opened again.
@@ -72,19 +77,31 @@ impl GroupCore {
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
             .unwrap_or_else(|_| Err(io::Error::other("the replica was closed")))
     }
+}
 
+/// The replica, open or failed, that a recovery continues from.
+struct ChosenReplica {
+    /// The group's id.
+    id: u64,
+    log: GroupLog,
+    fetcher: BodyFetcher,
+}
+
+impl ChosenReplica {
     /// Fetches the bodies that only other replicas have, because those replicas are dropped after the recovery.
     async fn fetch_damaged_bodies(&self) -> io::Result<()> {
-        let salvaged = self.log.clone();
-        on_disk(self.work, move || salvaged.check_newest_segment()).await?;
+        if self.log.is_in_salvaged_log() {
+            let salvaged = self.log.clone();
+            on_disk(self.fetcher.work, move || salvaged.check_newest_segment()).await?;
+        }
         let log = self.log.clone();
-        if on_disk(self.work, move || log.find_damaged_bodies())
+        if on_disk(self.fetcher.work, move || log.find_damaged_bodies())
             .await
             .is_empty()
         {
             return Ok(());
         }
-        let nodes = self.nodes_with_open_replica().await;
+        let nodes = self.nodes_with_replica().await;
         let fetched = tokio::time::timeout(FETCH_LIMIT, self.fetch_all_from(&nodes)).await;
         fetched.unwrap_or_else(|_| {
             Err(io::Error::other(
@@ -93,14 +110,14 @@ impl GroupCore {
         })
     }
 
-    /// The other nodes that have an open replica of the group. A recovery begins only after all nodes that are not lost
+    /// The other nodes that have a replica of the group. A recovery begins only after all nodes that are not lost
     /// have responded, so a silent node counts as lost.
-    async fn nodes_with_open_replica(&self) -> Vec<u64> {
+    async fn nodes_with_replica(&self) -> Vec<u64> {
         let peers = &self.fetcher.peers;
         let probe = |node: u64| async move {
             let survivors = peers.survivors(node, PROBE_LIMIT).await.ok()?;
-            let is_open = |survivor: &Survivor| survivor.group == self.id && !survivor.has_failed;
-            survivors.iter().any(is_open).then_some(node)
+            let is_of_group = |survivor: &Survivor| survivor.group == self.id;
+            survivors.iter().any(is_of_group).then_some(node)
         };
         let responses = join_all(peers.nodes().into_iter().map(probe)).await;
         responses.into_iter().flatten().collect()
@@ -113,7 +130,7 @@ impl GroupCore {
         while may_find_more {
             may_find_more = false;
             let log = self.log.clone();
-            let names = on_disk(self.work, move || log.find_damaged_bodies()).await;
+            let names = on_disk(self.fetcher.work, move || log.find_damaged_bodies()).await;
             for names in names.chunks(ASKED_AT_ONCE) {
                 // Boxed, because the future is large and rarely needed.
                 let fetch = Box::pin(self.fetcher.fetch_from(nodes.to_vec(), self.id, names));
@@ -121,7 +138,7 @@ impl GroupCore {
                 let is_complete = names.iter().all(|name| found.contains_key(name));
                 may_find_more |= !found.is_empty();
                 self.fetcher.write(self.id, &self.log, found).await;
-                if !is_complete && responded.len() < nodes.len() {
+                if !is_complete && responded.all.len() < nodes.len() {
                     return Err(io::Error::other(
                         "a node that may have the last copy of a message did not respond; run the command again",
                     ));
@@ -140,10 +157,26 @@ pub fn survivors(
     log: &Log,
 ) -> Option<wire::SurvivorsResponse> {
     let damaged = log.damages().lost;
-    let is_known =
-        |group: &GroupId| directory.group(group.0).is_some() || damaged.contains_key(group);
-    if !log.replicas().keys().all(is_known) {
+    let groups = directory.all();
+    if directory.failures.is_examining() {
         return None;
+    }
+    let open: BTreeSet<GroupId> = groups.iter().map(|core| GroupId(core.id)).collect();
+    let open_errors = directory.failures.open_errors();
+    let mut unopened = Vec::new();
+    for (group, replica) in log.replicas() {
+        if open.contains(&group) || damaged.contains_key(&group) {
+            continue;
+        }
+        let replica = replica.filter(|_| open_errors.contains_key(&group.0))?;
+        // It is listed with its whole log, so that no release takes it for lost or continues from a shorter log.
+        let end = Progress::end_of(&log.group(group));
+        unopened.push(wire::Survivor {
+            progress: Some(end.to_wire(group.0, replica)),
+            standing: Standing::Old.into(),
+            membership: None,
+            known_term: end.term.max(remembered.highest_term(group.0)),
+        });
     }
     let survivor = |core: &GroupCore| {
         let metrics = core.raft().server_metrics();
@@ -163,9 +196,12 @@ pub fn survivors(
         survivor.known_term = survivor.known_term.max(remembered.highest_term(group.0));
         Some(survivor)
     });
-    let groups = directory.all();
     Some(wire::SurvivorsResponse {
-        survivors: groups.iter().map(|core| survivor(core)).collect(),
+        survivors: groups
+            .iter()
+            .map(|core| survivor(core))
+            .chain(unopened)
+            .collect(),
         failed: failed.collect(),
     })
 }
@@ -189,7 +225,17 @@ pub async fn continue_alone(
         .filter(|failed| failed.id == replica);
     let done = match (core, failed) {
         (Some(core), _) => core.continue_alone(above_term, Salvage::UpToFailure).await,
-        (None, Some(failed)) => failed.continue_alone(above_term).await,
+        (None, Some(failed)) => {
+            let chosen = ChosenReplica {
+                id: group,
+                log: failed.log.clone(),
+                fetcher: failed.fetcher.clone(),
+            };
+            match chosen.fetch_damaged_bodies().await {
+                Ok(()) => failed.continue_alone(above_term).await,
+                Err(error) => Err(error),
+            }
+        }
         (None, None) => {
             let refused =
                 format!("replica {replica:x} of group {group:x} is not open on this node");

@@ -152,6 +152,14 @@ impl Node {
                         alone.push((group, copy));
                     }
                 }
+                // Such a replica could not be told to step aside, and might later elect a second leader.
+                Outlook::Stuck(_)
+                    if group == GroupKey::Metadata && copies.iter().any(Copy::fails_to_open) =>
+                {
+                    let reason =
+                        "a replica fails to open; repair its node, or declare it lost".to_owned();
+                    return Err(RecoveryError::Replica { group, reason });
+                }
                 Outlook::Stuck(copy) => stuck.push((group, Some(copy.clone()))),
                 Outlook::Lost if group == GroupKey::Metadata => {
                     return Err(RecoveryError::MetadataLost);

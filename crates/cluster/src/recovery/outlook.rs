@@ -24,6 +24,12 @@ impl Copy {
         self.node != only_voter.node && sets.any(|set| set.contains(&self.replica.replica))
     }
 
+    /// Whether it has entries, and its node keeps trying to open it.
+    pub fn fails_to_open(&self) -> bool {
+        let replica = &self.replica;
+        replica.is_old && !replica.has_failed && replica.last.is_some() && replica.voters.is_empty()
+    }
+
     /// Whether its group has no other voter, as far as it knows.
     pub fn is_only_voter(&self) -> bool {
         self.replica.voters == [BTreeSet::from([self.replica.replica])]
@@ -87,6 +93,18 @@ mod tests {
     }
 
     const THREE: &[&[u64]] = &[&[1, 2, 3]];
+
+    #[test]
+    fn a_replica_that_fails_to_open_is_chosen_only_if_it_has_the_most_entries() {
+        for (index, chosen) in [(90, 0), (91, 1)] {
+            let copies = [
+                copy(1, (3, 90), false, THREE),
+                copy(2, (3, index), true, &[]),
+            ];
+            assert!(copies[1].fails_to_open());
+            assert_eq!(outlook(&copies), Outlook::Stuck(&copies[chosen]));
+        }
+    }
 
     #[test]
     fn a_majority_goes_on_by_itself() {

@@ -5,15 +5,17 @@
 
 use std::collections::BTreeMap;
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Weak};
 
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::hosted_replica::Standing;
 use hikyaku_storage::GroupLog;
 use hikyaku_tasks::Mutex;
 
+use crate::blocking::on_disk;
 use crate::consensus::codec;
 use crate::consensus::state_machine::AnyMachine;
+use crate::group::fetch::BodyFetcher;
 use crate::group::only_voter::{PANICS_MAX, Salvage, StoppedReplica};
 use crate::old_copy::progress::Progress;
 
@@ -28,15 +30,19 @@ struct Failure {
     /// The entry that panicked last, and how often. An open does not reset it, since the entry may be applied only later.
     panic_index: u64,
     panics: u32,
+    /// Alive while `keep` reads the log.
+    examination: Weak<()>,
     closed: Option<Arc<FailedReplica>>,
 }
 
 /// A replica that was given up and closed.
 pub struct FailedReplica {
-    /// Its last applied entry, and the members at that entry.
+    /// The last entry that it can apply, and the members at that entry.
     pub survivor: wire::Survivor,
     /// The replica's id.
     pub id: u64,
+    pub log: GroupLog,
+    pub fetcher: BodyFetcher,
     /// Locked during a recovery.
     stopped: tokio::sync::Mutex<StoppedReplica>,
 }
@@ -79,23 +85,36 @@ impl Failures {
     }
 
     /// Keeps a replica that was given up for a forced recovery. Its machine has to be retired.
-    pub fn keep(&self, group: u64, stopped: StoppedReplica) {
-        let (applied, membership) = stopped.machine.applied_state();
+    pub async fn keep(&self, group: u64, stopped: StoppedReplica, fetcher: BodyFetcher) {
+        let examination = Arc::new(());
+        self.0.lock().entry(group).or_default().examination = Arc::downgrade(&examination);
+        let examined = stopped.clone();
+        let (last, membership) = on_disk(stopped.work, move || examined.salvageable_state()).await;
         let progress = Progress {
-            last: applied.as_ref().map(codec::log_id_to_storage),
+            last: last.as_ref().map(codec::log_id_to_storage),
             ..Progress::end_of(&stopped.log)
         };
         let failed = FailedReplica {
             survivor: wire::Survivor {
                 progress: Some(progress.to_wire(group, stopped.replica)),
                 standing: Standing::Old.into(),
-                membership: Some(codec::membership_to_wire(membership.membership())),
+                membership: Some(codec::membership_to_wire(&membership)),
                 known_term: progress.term,
             },
             id: stopped.replica,
+            log: stopped.log.clone(),
+            fetcher,
             stopped: tokio::sync::Mutex::new(stopped),
         };
         self.0.lock().entry(group).or_default().closed = Some(Arc::new(failed));
+    }
+
+    /// Whether it is still unknown how much some closed replica can apply.
+    pub fn is_examining(&self) -> bool {
+        let failures = self.0.lock();
+        failures
+            .values()
+            .any(|failure| failure.examination.strong_count() > 0)
     }
 
     /// The replica of a group, if it was given up and closed.

@@ -19,6 +19,14 @@ pub const ASKED_AT_ONCE: usize = 64;
 /// Bodies by name.
 pub type Found = BTreeMap<BodyName, Bytes>;
 
+/// The nodes whose replica has responded to a fetch without reporting a read error.
+#[derive(Default)]
+pub struct Responders {
+    pub all: BTreeSet<u64>,
+    /// Excludes releases before 0.21.0, which respond to a read error as if they lacked the body.
+    pub certain: BTreeSet<u64>,
+}
+
 /// Fetches bodies from other nodes. Cheap to clone.
 #[derive(Clone)]
 pub struct BodyFetcher {
@@ -71,7 +79,7 @@ impl BodyFetcher {
 
     /// Asks one node after the other for what is still missing. Also gives the nodes whose replica of the
     /// group has answered.
-    pub async fn fetch(&self, group: u64, names: &[BodyName]) -> (Found, BTreeSet<u64>) {
+    pub async fn fetch(&self, group: u64, names: &[BodyName]) -> (Found, Responders) {
         self.fetch_from(self.peers.nodes(), group, names).await
     }
 
@@ -81,9 +89,9 @@ impl BodyFetcher {
         nodes: Vec<u64>,
         group: u64,
         names: &[BodyName],
-    ) -> (Found, BTreeSet<u64>) {
+    ) -> (Found, Responders) {
         let mut found = Found::new();
-        let mut answered = BTreeSet::new();
+        let mut answered = Responders::default();
         for node in nodes {
             loop {
                 let missing = names.iter().filter(|name| !found.contains_key(name));
@@ -103,7 +111,10 @@ impl BodyFetcher {
                     continue;
                 }
                 if answer.hosted {
-                    answered.insert(node);
+                    answered.all.insert(node);
+                    if answer.reports_read_errors {
+                        answered.certain.insert(node);
+                    }
                 }
                 break;
             }

@@ -105,6 +105,28 @@ impl AloneOrder {
 }
 
 impl StoppedReplica {
+    /// The last entry that a forced recovery can apply to a replica that was given up, and the members there. Blocks.
+    pub fn salvageable_state(&self) -> (Option<LogId>, Membership) {
+        let (mut last, stored) = self.machine.applied_state();
+        let mut membership = stored.membership().clone();
+        while self.machine.panicked_at().is_none() && !self.log.watchdog().is_hung() {
+            let index = last.as_ref().map_or(0, |id| id.index() + 1);
+            let read = self.log.read_entries_to_apply(index..index + 1, usize::MAX);
+            let Some(Ok(entry)) = read
+                .unwrap_or_default()
+                .pop()
+                .map(codec::entry_from_storage)
+            else {
+                break;
+            };
+            last = Some(entry.log_id);
+            if let EntryPayload::Membership(changed) = entry.payload {
+                membership = changed;
+            }
+        }
+        (last, membership)
+    }
+
     /// Writes the checkpoint that makes the replica the only voter, in a term above `above_term`.
     pub async fn become_only_voter(&self, above_term: u64, salvage: Salvage) -> io::Result<()> {
         let Self {

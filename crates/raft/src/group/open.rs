@@ -219,7 +219,10 @@ impl Hosting {
         let machine = Arc::clone(&stopped.machine);
         on_disk(stopped.work, move || machine.retire()).await;
         if stopped.log.is_lost() {
-            self.directory.failures.keep(group, stopped);
+            self.directory
+                .failures
+                .keep(group, stopped, self.opener.fetcher.clone())
+                .await;
         }
     }
 

@@ -42,7 +42,7 @@ impl GroupCore {
         Box::pin(async move {
             let (found, responders) = self.fetcher.fetch(self.id, names).await;
             self.fetcher.write(self.id, &self.log, found.clone()).await;
-            let is_certain = !may_be_transient && others(self).is_subset(&responders);
+            let is_certain = !may_be_transient && others(self).is_subset(&responders.certain);
             // Only these names were in the request to every member.
             for &(entry, ordinal) in names.iter().take(ASKED_AT_ONCE) {
                 let name = (entry.index, ordinal);
@@ -66,13 +66,18 @@ pub async fn answer(
     bytes_max: usize,
 ) -> wire::BodiesResponse {
     let core = directory.group(request.group);
-    let Some(core) = core.filter(|core| !core.log.watchdog().is_hung()) else {
+    // A failed replica may have the last intact copy.
+    let source = core.map(|core| (core.log.clone(), core.work)).or_else(|| {
+        let failed = directory.failures.closed(request.group)?;
+        Some((failed.log.clone(), failed.fetcher.work))
+    });
+    let Some((log, work)) = source.filter(|(log, _)| !log.watchdog().is_hung()) else {
         return wire::BodiesResponse::default();
     };
-    let log = core.log.clone();
-    on_disk(core.work, move || {
+    on_disk(work, move || {
         let mut answer = wire::BodiesResponse {
             hosted: true,
+            reports_read_errors: true,
             ..wire::BodiesResponse::default()
         };
         let mut bytes = 0;
@@ -82,7 +87,7 @@ pub async fn answer(
             };
             let read = log.read_body(log_id(entry), wanted.ordinal);
             // The body itself was not read and may be intact, so the caller must not give the body up.
-            answer.hosted &= !matches!(read, Err(ReadError::Io(_)));
+            answer.hosted &= !read.as_ref().is_err_and(ReadError::may_be_transient);
             let Ok(body) = read else {
                 continue;
             };
@@ -207,7 +212,7 @@ async fn repair_group(fetcher: &BodyFetcher, core: &GroupCore, names: &[BodyName
             .collect();
         fetcher.write(group, &core.log, found).await;
         // Other nodes are asked too, but may never answer again.
-        if !nowhere.is_empty() && others(core).is_subset(&answered) {
+        if !nowhere.is_empty() && others(core).is_subset(&answered.all) {
             some_lost = true;
             // Deleted meanwhile, most likely; the next read of one that is needed reports it again.
             tracing::warn!(

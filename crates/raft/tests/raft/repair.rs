@@ -191,6 +191,49 @@ async fn the_last_copy_of_a_body_does_not_count_as_lost_after_a_read_error() {
     assert!(!unreadable.is_lost_for((indexes[10], 0), Duration::ZERO));
 }
 
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_body_does_not_count_as_lost_after_a_read_error_of_a_peer() {
+    let setup = setup();
+    let disks = disks();
+    let (members, indexes) = filled(&setup, &disks).await;
+    // This loads the segment's footer, so that only the read of the body fails.
+    assert_eq!(read(&members[2], indexes[11]).await, Some(body(11)));
+    for disk in &disks[..2] {
+        flip(disk, &body(10), 100);
+    }
+    for _ in 0..100 {
+        disks[2].inject(Fault {
+            operation: Operation::Read,
+            after: 0,
+            error: std::io::ErrorKind::Other,
+        });
+    }
+    assert_eq!(read(&members[0], indexes[10]).await, None);
+    let unreadable = members[0].groups[0].unreadable();
+    assert!(!unreadable.is_lost_for((indexes[10], 0), Duration::ZERO));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_recovery_fetches_a_body_that_only_other_failed_replicas_have() {
+    let setup = setup();
+    let disks = disks();
+    let (members, indexes) = filled(&setup, &disks).await;
+    for member in &members {
+        member.log.group(GroupId(1)).give_up("injected");
+        member.node.close_group(1).await;
+    }
+    flip(&disks[0], &body(10), 100);
+    let log = members[0].log.group(GroupId(1));
+    let entries = log.read_entries_to_apply(indexes[10]..indexes[11], usize::MAX);
+    let entry = entries.expect("its head is intact")[0].id;
+    assert!(log.read_body(entry, 0).is_err());
+
+    let node = &members[0].node;
+    let replica = node.replicas()[&1].expect("claimed");
+    node.continue_alone(1, replica, 0).await.expect("recovered");
+    assert_eq!(log.read_body(entry, 0).ok(), Some(body(10)));
+}
+
 /// Each node that is asked finds its own damage, and asks the others.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn nodes_that_all_lack_a_body_do_not_ask_each_other_without_a_pause() {

@@ -314,7 +314,7 @@ type Wrong = (u64, u64, &'static str);
 
 /// A body out of the first copy in which it is right; else where it is wrong, if it is anywhere.
 pub(crate) fn body_of(copies: &[Copy], ordinal: u32) -> Result<Bytes, Option<Wrong>> {
-    let mut wrong = None;
+    let mut wrong: Option<Wrong> = None;
     for copy in copies {
         let Some((offset, line)) = copy.at.body(ordinal) else {
             continue;
@@ -326,6 +326,10 @@ pub(crate) fn body_of(copies: &[Copy], ordinal: u32) -> Result<Bytes, Option<Wro
             Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => "the file is truncated",
             Err(_) => DISK_ERROR,
         };
+        // A corrupted copy must not hide that an earlier copy may be intact.
+        if matches!(wrong, Some((_, _, DISK_ERROR))) {
+            continue;
+        }
         // The place is that of the record, as the scrub reports it too: it is counted once.
         wrong = Some((copy.tag.epoch, copy.at.offset, what));
     }

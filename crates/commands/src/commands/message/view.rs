@@ -106,11 +106,10 @@ fn table(messages: &[Message], options: &[OptionColumn], now_ms: u128) -> Table 
     let mut table = Table::new(&columns).csv_name("RECEIVES", "received");
     for message in messages {
         let attribute = |name: &str| message.attribute(name).unwrap_or_default();
-        let sent_ms = attribute("SentTimestamp").parse().unwrap_or(now_ms);
-        let age = now_ms.saturating_sub(sent_ms) as f64 / 1_000.0;
         let cells = [
             message.message_id.as_str().into(),
-            Cell::Seconds(age),
+            age_seconds(attribute("SentTimestamp"), now_ms)
+                .map_or_else(|| "".into(), Cell::Seconds),
             attribute("ApproximateReceiveCount").into(),
             attribute("MessageGroupId").into(),
             state(message).into(),
@@ -121,6 +120,12 @@ fn table(messages: &[Message], options: &[OptionColumn], now_ms: u128) -> Table 
         table.row(cells.into_iter().chain(options).chain([body]));
     }
     table
+}
+
+/// `None` for an unreadable message, whose timestamp is 0.
+fn age_seconds(sent_timestamp: &str, now_ms: u128) -> Option<f64> {
+    let sent_ms: u128 = sent_timestamp.parse().unwrap_or(now_ms);
+    (sent_timestamp != "0").then_some(now_ms.saturating_sub(sent_ms) as f64 / 1_000.0)
 }
 
 /// Why a message is not visible, or that it is.
@@ -168,9 +173,15 @@ pub fn consumer(consumer: &Consumer) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::{table, wait};
+    use super::{age_seconds, table, wait};
     use clap::builder::styling::Style;
     use serde_json::json;
+
+    #[test]
+    fn an_unreadable_message_has_no_age() {
+        assert_eq!(age_seconds("0", 3_000), None);
+        assert_eq!(age_seconds("1000", 3_000), Some(2.0));
+    }
 
     #[test]
     fn text_of_users_stays_on_its_line() {
