@@ -8,8 +8,8 @@ use hikyaku_metadata::{
     Attributes, Feature, QueueRecord, ReplaceReplay, SetAttributes, SetAttributesError,
 };
 use hikyaku_queue::{
-    Name, Operation, PartitionId, QueueId, QueueOptions, ReplayOrder, ReplayState, ReplayStep,
-    Reply, STEP_MS_MAX, SubscriptionId,
+    HeldTime, Name, Operation, PartitionId, QueueId, QueueOptions, ReplayOrder, ReplayState,
+    ReplayStep, Reply, STEP_MS_MAX, SubscriptionId,
 };
 
 use crate::Delivery;
@@ -122,8 +122,11 @@ impl Delivery {
         let handle = self.node.router().partition(replay.partition);
         let handle = handle.filter(|it| it.leadership().serving)?;
         let group = handle.group();
-        let page =
-            group.with_machine(|machine| machine.0.replay_page(replay.source, replay.id, max))?;
+        let (page, held) = group.with_machine(|machine| {
+            let page = machine.0.replay_page(replay.source, replay.id, max);
+            (page, machine.0.held_time())
+        });
+        let page = page?;
         let bodies = handle
             .read_published(page.names.iter().copied(), PAGE_BYTES)
             .await;
@@ -135,6 +138,9 @@ impl Delivery {
                 .get(index)
                 .is_some_and(|stepped_ms| stepped_ms.abs_diff(at_ms) > STEP_MS_MAX / 2)
             {
+                at_ms = page.order.from_ms;
+            }
+            if may_follow_start(held, at_ms, page.order.from_ms) {
                 at_ms = page.order.from_ms;
             }
             if self.node.keys().open_unless_lost(&mut body).await.is_err() {
@@ -193,5 +199,29 @@ impl Delivery {
             status.running_partitions += u32::from(progress.state == ReplayState::Running);
         }
         Ok(status)
+    }
+}
+
+/// Whether a held outage can explain that a message is dated before the start of a replay. Messages that are published
+/// during a replay reach its subscription in no other way, so they must not be passed over.
+fn may_follow_start(held: HeldTime, at_ms: u64, from_ms: u64) -> bool {
+    // A page also has a few messages from just before the period.
+    held.has_outage && from_ms.saturating_sub(at_ms) > STEP_MS_MAX
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{HeldTime, may_follow_start};
+
+    #[test]
+    fn a_replay_keeps_the_messages_that_a_held_outage_dates_before_its_start() {
+        let outage = HeldTime {
+            ahead_ms: 3_600_000,
+            step_ms: 0,
+            has_outage: true,
+        };
+        assert!(may_follow_start(outage, 1_000, 3_600_000));
+        assert!(!may_follow_start(outage, 3_599_000, 3_600_000));
+        assert!(!may_follow_start(HeldTime::default(), 1_000, 3_600_000));
     }
 }
