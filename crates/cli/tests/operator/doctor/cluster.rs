@@ -72,12 +72,12 @@ fn different_versions() {
 }
 
 #[test]
-fn a_lost_quorum() {
+fn a_lost_quorum_while_all_nodes_run() {
     let found = problems_after(|survey| survey.current = false);
     assert_problem(
         &found,
         "cluster: the metadata leader did not respond",
-        "start the nodes",
+        "all nodes are running",
     );
 }
 
