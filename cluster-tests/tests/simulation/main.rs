@@ -165,6 +165,8 @@ const CASES: &[Case] = cases! {
         scenarios::damaged_logs::two_logs;
     "long::scenario_damage_to_two_logs_beside_a_lagging_one_is_recovered_with_one_command" =>
         scenarios::damaged_logs::two_logs_and_a_lagging_node;
+    "long::scenario_damage_to_two_logs_is_reported_although_the_third_looks_complete" =>
+        scenarios::damaged_logs::two_logs_and_a_write_that_no_node_remembers;
     "long::scenario_damage_to_all_logs_is_recovered_with_one_command" =>
         |seed| scenarios::damaged_logs::all_logs(seed, 3, 3);
     "long::scenario_damage_to_all_logs_loses_no_body_that_one_of_them_has" =>

@@ -11,7 +11,7 @@ use rand::RngExt;
 
 use super::driver::{Driver, EVENTUALLY};
 use crate::admin_port;
-use crate::bit_rot::{Loss, newest_segment};
+use crate::bit_rot::{Loss, copy_extent, newest_segment};
 use crate::runner::Outcome;
 use crate::site::{Topology, host};
 use crate::tenants::{Load, Queue, TENANT_A, Tenants};
@@ -69,6 +69,34 @@ pub fn two_logs_and_a_lagging_node(seed: u64) -> Outcome {
     let mut cluster = idle_cluster(seed, ONE_SEGMENT);
     cluster.kill(1);
     lose_last_send(&mut cluster, &[2, 3], Tenants::default());
+    for node in 1..=3 {
+        cluster.start(node);
+    }
+    recover_as_advised(&mut cluster);
+    cluster.drain(1, BACKLOG);
+    cluster.finish()
+}
+
+/// Two of three volumes lose every trace of a write that the third node has missed. The third log thus looks complete.
+pub fn two_logs_and_a_write_that_no_node_remembers(seed: u64) -> Outcome {
+    let mut cluster = idle_cluster(seed, ONE_SEGMENT);
+    cluster.fill(2, BACKLOG, (3, 10), 0);
+    cluster.run_for(SETTLE);
+    let images = [2, 3].map(|node| (node, cluster.machine(node).disk().image()));
+    // Node 1 receives all that the images have.
+    cluster.run_for(SETTLE);
+    cluster.kill(1);
+    cluster.run_for(ELECTIONS);
+    cluster.call(2, async |node, _| {
+        Tenants::default().send(&node, BACKLOG, 1, 0).await
+    });
+    cluster.run_for(SETTLE);
+    for (node, image) in images {
+        cluster.kill(node);
+        let machine = cluster.machine(node);
+        assert!(copy_extent(&machine.disk(), &image), "{node} wrote nothing");
+        machine.replace_disk(image);
+    }
     for node in 1..=3 {
         cluster.start(node);
     }
