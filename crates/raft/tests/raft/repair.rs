@@ -437,3 +437,53 @@ async fn a_follower_catches_up_past_a_body_that_no_member_has() {
         assert_eq!(read(&back, indexes[10]).await, Some(body(10)));
     }
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_follower_waits_for_a_body_whose_last_copy_has_a_read_error() {
+    const READ_ERRORS: usize = 5_000;
+    let setup = setup();
+    let disks = disks();
+    let mut members = setup.found(&disks).await;
+    leader_of(&members, 0).await;
+    setup.wires.unplug(3);
+    drop(members.pop());
+    let returning_disk = Arc::new(disks[2].crash(CrashKind::ProcessDeath));
+    let leader = leader_of(&members, 0).await;
+    let peer = 1 - leader;
+    for number in 0..MESSAGES {
+        let group = &members[leader].groups[0];
+        add_with(group, 1, body(number)).await.expect("applied");
+    }
+    let live = |member: &Member| {
+        member.groups[0].with_machine(|sum| Vec::from_iter(sum.live().iter().copied()))
+    };
+    let indexes = live(&members[leader]);
+    until("the peer has applied all", || {
+        live(&members[peer]) == indexes
+    })
+    .await;
+    flip(&disks[leader], &body(10), 100);
+    let leader_log = members[leader].log.group(GroupId(1));
+    let entries = leader_log.read_entries_to_apply(indexes[10]..indexes[11], usize::MAX);
+    let entry = entries.expect("its head is intact")[0].id;
+    // This loads the segment's footer, so that only the read of the body fails.
+    assert_eq!(read(&members[peer], indexes[11]).await, Some(body(11)));
+    for _ in 0..READ_ERRORS {
+        disks[peer].inject(Fault {
+            operation: Operation::Read,
+            after: 0,
+            error: std::io::ErrorKind::Other,
+        });
+    }
+
+    let back = setup.start(3, &returning_disk).await;
+    tokio::time::sleep(Duration::from_secs(30)).await;
+    // A replica without the body could take the peer's place, which would discard the last copy.
+    assert!(!leader_log.is_beyond_repair((entry, 0)));
+
+    // These reads use up the remaining errors.
+    let peer_log = members[peer].log.group(GroupId(1));
+    assert!((0..=READ_ERRORS).any(|_| peer_log.read_body(entry, 0).is_ok()));
+    until("node 3 has applied all", || live(&back) == indexes).await;
+    assert_eq!(read(&back, indexes[10]).await, Some(body(10)));
+}

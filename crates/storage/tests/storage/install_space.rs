@@ -2,7 +2,9 @@
 
 use crate::common::{GROUP, Sim, body, checkpoint, entry, id, ignore};
 use bytes::Bytes;
-use hikyaku_storage::{Checkpoint, CheckpointError, CrashKind, Install, LogConfig, SimDisk};
+use hikyaku_storage::{
+    Checkpoint, CheckpointError, CrashKind, Fault, Install, LogConfig, Operation, SimDisk,
+};
 use std::ops::Range;
 
 const BODY_BYTES: usize = 7_000;
@@ -122,6 +124,22 @@ fn a_body_that_the_sender_has_lost_does_not_hide_a_copy_in_the_active_segment() 
     let sim = open(sim.close());
     sim.log.reclaim();
     assert_bodies(&sim, 20..21);
+}
+
+#[test]
+fn a_body_that_the_sender_has_lost_does_not_hide_a_copy_with_a_read_error() {
+    let sim = with_backlog();
+    let mut install = sim.group().begin_install();
+    // This loads the segment's footer, so that only the read of the next body fails.
+    install.add(id(1, 0), 0, Bytes::new()).unwrap();
+    sim.disk.inject(Fault {
+        operation: Operation::Read,
+        after: 0,
+        error: std::io::ErrorKind::Other,
+    });
+    assert!(install.add(id(1, 0), 1, Bytes::new()).is_err());
+    drop(install);
+    assert_bodies(&sim, 0..1);
 }
 
 #[test]
