@@ -427,11 +427,12 @@ mod tests {
     }
 
     #[test]
-    fn voters_on_stale_volumes_do_not_count_as_intact() {
+    fn only_the_stale_replicas_of_a_volume_count_towards_a_recovery() {
         let mut survey = healthy();
         survey.groups[0].leader = None;
-        for (node, advises_recovery) in [(1, false), (2, true)] {
-            survey.conditions.push(condition(node, "stale_volume"));
+        survey.conditions = vec![condition(1, "stale_volume"), condition(2, "stale_volume")];
+        for (replica, advises_recovery) in [(0, false), (1, true)] {
+            survey.groups[0].replicas[replica].set_role(Role::Damaged);
             let text = problems(&survey).join("; ");
             assert_eq!(
                 text.contains("too few intact replicas"),
