@@ -161,7 +161,7 @@ const CASES: &[Case] = cases! {
         bootstrap::a_log_is_corrupted;
     "long::scenario_damage_to_one_log_is_repaired_on_a_half_full_volume" =>
         scenarios::damaged_logs::one_log_on_a_half_full_volume;
-    "long::scenario_damage_to_two_of_three_logs_is_repaired_from_the_third" =>
+    "long::scenario_damage_to_two_of_three_logs_is_recovered_from_the_third" =>
         scenarios::damaged_logs::two_logs;
     "long::scenario_damage_to_two_logs_beside_a_lagging_one_is_recovered_with_one_command" =>
         scenarios::damaged_logs::two_logs_and_a_lagging_node;
@@ -176,7 +176,9 @@ const CASES: &[Case] = cases! {
     "long::scenario_damage_to_the_only_log_is_recovered_with_one_command" =>
         |seed| scenarios::damaged_logs::all_logs(seed, 1, 1);
     "long::scenario_damage_that_an_earlier_release_quarantined_is_repaired" =>
-        scenarios::damaged_logs::logs_in_quarantine;
+        |seed| scenarios::damaged_logs::logs_in_quarantine(seed, &[2]);
+    "long::scenario_damage_that_an_earlier_release_quarantined_on_a_majority_is_recovered" =>
+        |seed| scenarios::damaged_logs::logs_in_quarantine(seed, &[2, 3]);
     "long::scenario_damage_to_a_deleted_message_costs_the_only_node_nothing" =>
         scenarios::damaged_logs::a_deleted_message_on_the_only_node;
     "long::scenario_a_new_cluster_that_stopped_at_level_4_is_finalized" =>

@@ -28,7 +28,7 @@ const RUNBOOKS = [
     signs: ["too few intact replicas"],
     manual: "recovery.md#corrupted-logs",
     steps: [
-      "Start all nodes. A group resumes by itself if an intact replica has all its entries.",
+      "Start all nodes. A group resumes by itself if at least half of its replicas are intact.",
       "Otherwise preview a recovery: `hikyaku cluster recover --dry-run`.",
       "Repeat it without `--dry-run`. Writes that all replicas have lost are gone.",
     ],

@@ -53,13 +53,14 @@ pub fn one_log_on_a_half_full_volume(seed: u64) -> Outcome {
     cluster.finish()
 }
 
-/// Two of three logs lose their last write. The third has it, so no operator is needed.
+/// Two of three logs lose their last write. The third has it, so the recovery loses nothing.
 pub fn two_logs(seed: u64) -> Outcome {
     let mut cluster = idle_cluster(seed, ONE_SEGMENT);
     let ledger = cluster.site.tenants.clone();
     lose_last_send(&mut cluster, &[2, 3], ledger);
     cluster.start(2);
     cluster.start(3);
+    recover_as_advised(&mut cluster);
     cluster.drain(1, BACKLOG);
     cluster.finish()
 }
@@ -150,12 +151,12 @@ pub fn bodies_on_one_node(seed: u64) -> Outcome {
     cluster.finish()
 }
 
-/// Release 0.20 has quarantined two of three logs, so the metadata has no quorum.
-pub fn logs_in_quarantine(seed: u64) -> Outcome {
+/// Release 0.20 has quarantined the logs of one or two of three nodes.
+pub fn logs_in_quarantine(seed: u64, victims: &[u64]) -> Outcome {
     let mut cluster = idle_cluster(seed, ONE_SEGMENT);
     let ledger = cluster.site.tenants.clone();
-    lose_last_send(&mut cluster, &[2, 3], ledger);
-    for node in [2, 3] {
+    lose_last_send(&mut cluster, victims, ledger);
+    for &node in victims {
         let disk = cluster.machine(node).disk();
         disk.create("lost-replicas").expect("the disk works");
         // This one is from an earlier incident.
@@ -167,8 +168,11 @@ pub fn logs_in_quarantine(seed: u64) -> Outcome {
         }
         cluster.start(node);
     }
+    match victims {
+        [only] => expect_empty_quarantine(&mut cluster, *only),
+        _ => recover_as_advised(&mut cluster),
+    }
     cluster.drain(1, BACKLOG);
-    expect_empty_quarantine(&mut cluster, 2);
     cluster.finish()
 }
 

@@ -105,10 +105,9 @@ impl Evidence<'_> {
         }
     }
 
-    /// Whether the intact voters make up for what the stale ones have lost. They do if every majority includes one of
-    /// them, or if one of them has every entry that is known to have existed. `known_here` is the furthest
-    /// progress that this node remembers of any replica.
-    pub fn is_covered(&self, known_here: Progress) -> bool {
+    /// Whether every majority includes an intact voter, so that no acknowledged entry can be lost. The length of an
+    /// intact log proves nothing, because the other voters may have lost every trace of later entries.
+    pub fn is_covered(&self) -> bool {
         let intact = self
             .others()
             .filter(|other| other.standing == Standing::Current);
@@ -117,13 +116,9 @@ impl Evidence<'_> {
             let voters = intact.iter().filter(|other| set.contains(&other.replica));
             2 * voters.count() >= set.len()
         };
-        let ends = self.others().map(|other| other.end).chain([known_here]);
-        let known = ends.fold(self.here.max(self.remembered()), Progress::max);
-        let has_all = |other: &OtherReplica| {
-            let votes = self.voters.iter().any(|set| set.contains(&other.replica));
-            votes && other.end.last >= known.last
-        };
-        self.voters.iter().all(is_in_every_majority) || intact.iter().any(has_all)
+        // The lost entries may have changed the voters.
+        let mut sets = self.later_voters().flatten().chain(self.voters);
+        sets.all(is_in_every_majority)
     }
 
     /// Whether the replica has diverged from its group; `None` while more responses are needed. Only a majority
@@ -432,31 +427,26 @@ mod tests {
     }
 
     #[test]
-    fn a_loss_is_covered_by_an_intact_voter_that_is_in_every_majority_or_lacks_nothing() {
-        let is_covered_knowing = |voters: &[u64], answer: Answer, known_here: Progress| {
+    fn a_loss_is_covered_only_if_every_majority_includes_an_intact_voter() {
+        let is_covered = |voters: &[u64], later_voters: &[u64], standing| {
+            let later_voters = vec![later_voters.iter().copied().collect()];
             Evidence {
                 replica: 1,
                 here: at(3, 90),
                 voters: &[voters.iter().copied().collect()],
                 nodes: &BTreeMap::from([(1, 10), (2, 20), (3, 30)]),
                 asked: &BTreeSet::from([20, 30]),
-                answers: &BTreeMap::from([(20, answer)]),
-                reported_voters: &BTreeMap::new(),
+                answers: &BTreeMap::from([(20, says(at(3, 90), 2, at(3, 99), standing))]),
+                reported_voters: &BTreeMap::from([(20, later_voters)]),
                 waited: true,
                 is_stale: true,
             }
-            .is_covered(known_here)
+            .is_covered()
         };
-        let is_covered =
-            |voters: &[u64], answer| is_covered_knowing(voters, answer, Progress::default());
-        let intact = |remembered, end| says(at(3, remembered), 2, at(3, end), Standing::Current);
-        assert!(is_covered(&[1, 2, 3], intact(91, 91)));
-        assert!(!is_covered_knowing(&[1, 2, 3], intact(91, 91), at(3, 92)));
-        assert!(!is_covered(&[1, 2, 3], intact(92, 91)));
-        assert!(!is_covered(&[1, 2, 3], intact(80, 89)));
-        assert!(is_covered(&[1, 2], intact(80, 89)));
-        let stale = says(at(3, 90), 2, at(3, 99), Standing::Old);
-        assert!(!is_covered(&[1, 2], stale));
+        assert!(is_covered(&[1, 2], &[1, 2], Standing::Current));
+        assert!(!is_covered(&[1, 2], &[1, 2], Standing::Old));
+        assert!(!is_covered(&[1, 2, 3], &[1, 2, 3], Standing::Current));
+        assert!(!is_covered(&[1, 2], &[1, 2, 3], Standing::Current));
     }
 
     /// The members have changed since the copy was taken: 3 is gone, and 9 leads.

@@ -36,8 +36,8 @@
 //! of a group, and still know from another group that the volume is an image. So every query covers all replicas of the
 //! volume and goes to all nodes, and the finding is on disk before any replica is replaced.
 //!
-//! **A damaged log** is stale from the start ([`salvage`]). Its group restarts by itself only if an intact replica makes up
-//! for the loss. Otherwise the group waits for a forced recovery, which reuses no index of a lost entry.
+//! **A damaged log** is stale from the start ([`salvage`]). Its group restarts by itself only if every majority includes
+//! an intact voter. Otherwise the group waits for a forced recovery, which reuses no index of a lost entry.
 //!
 //! **If no responding node knows**, a stale replica votes, and its group may reuse the indexes of committed entries. It
 //! first skips many terms, so that the two histories share no log id. A replica that returns with the other history
@@ -475,10 +475,7 @@ impl Checker {
                 core.admit().await;
                 true
             }
-            Decision::Restart { .. }
-                if core.log.is_in_salvaged_log()
-                    && !evidence.is_covered(self.remembered.furthest(core.id)) =>
-            {
+            Decision::Restart { .. } if core.log.is_in_salvaged_log() && !evidence.is_covered() => {
                 false
             }
             // Both destroy the evidence that the volume is stale. Without the marks, its other replicas could vote after

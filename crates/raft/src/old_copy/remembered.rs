@@ -66,7 +66,7 @@ impl RememberedReplicas {
             let marks = owners.filter_map(|(group, owner)| Some((Mark::Stale, (group.0, owner?))));
             known.marks.extend(marks);
         }
-        // The other nodes must learn what a salvaged replica has lost, or they would resume without it.
+        // Nodes of release 0.21 must learn what a salvaged replica has lost, or they would resume without it.
         for (_, (group, replica)) in &known.marks {
             if let Some(lost) = known.replicas.get(&(*group, *replica)) {
                 known.own.insert(*group, (*replica, *lost));
