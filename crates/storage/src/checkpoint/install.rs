@@ -15,7 +15,7 @@ use crate::error::CheckpointError;
 use crate::log::engine::Engine;
 use crate::log::shared::dropped_error;
 use crate::log::state::{Change, Release};
-use crate::read::reader::body_of;
+use crate::read::reader::{DISK_ERROR, body_of};
 use crate::reclaim::Floor;
 use crate::segment::cold::{ColdWriter, FRAME};
 use crate::segment::files::Purpose;
@@ -77,8 +77,14 @@ impl Install {
         let shared = &self.engine.shared;
         // The sender leaves a body empty if it cannot repair it. That must not hide the last intact copy.
         let body = if body.is_empty() {
-            let copies = shared.copies(self.group, entry).unwrap_or_default();
-            body_of(&copies, ordinal).unwrap_or_default()
+            let copies = match shared.copies(self.group, entry) {
+                Err(error) if error.may_be_transient() => return Err(unreadable_last_copy()),
+                copies => copies.unwrap_or_default(),
+            };
+            match body_of(&copies, ordinal) {
+                Err(Some((_, _, DISK_ERROR))) => return Err(unreadable_last_copy()),
+                local => local.unwrap_or_default(),
+            }
         } else {
             body
         };
@@ -270,6 +276,10 @@ impl Install {
 
 fn no_space() -> CheckpointError {
     io::Error::new(io::ErrorKind::StorageFull, "no disk space for a snapshot").into()
+}
+
+fn unreadable_last_copy() -> CheckpointError {
+    io::Error::other("the disk returned a read error for the last copy of a message").into()
 }
 
 /// Where the log must end before a checkpoint may be written, if it has another entry in its place: that

@@ -293,7 +293,7 @@ impl Shared {
 }
 
 /// What is wrong with a body whose bytes the disk did not return.
-const DISK_ERROR: &str = "the disk returned a read error";
+pub(crate) const DISK_ERROR: &str = "the disk returned a read error";
 
 impl ReadError {
     /// Whether the bytes of a body were not seen, so that they may be intact.
