@@ -32,11 +32,6 @@ pub fn has_stalled_disk(survey: &wire::Survey, node: u64) -> bool {
     reports(survey, node, ConditionKind::DiskStalled)
 }
 
-/// Whether a node reports that its volume lacks acknowledged writes.
-pub fn has_stale_volume(survey: &wire::Survey, node: u64) -> bool {
-    reports(survey, node, ConditionKind::StaleVolume)
-}
-
 fn reports(survey: &wire::Survey, node: u64, kind: ConditionKind) -> bool {
     let kind = kind.name();
     let mut conditions = survey.conditions.iter();

@@ -118,9 +118,7 @@ pub(crate) fn groups_without_quorum(survey: &wire::Survey) -> Vec<&wire::Group> 
 fn groups_with_damaged_majority(survey: &wire::Survey) -> Vec<&wire::Group> {
     let is_damaged = |group: &&wire::Group| {
         let voters = group.replicas.iter().filter(|replica| votes(replica));
-        // A replica of which nothing is left is still listed as a voter.
-        let intact = voters.filter(|replica| !conditions::has_stale_volume(survey, replica.node));
-        group.leader.is_none() && intact.count() < quorum(group)
+        group.leader.is_none() && voters.count() < quorum(group)
     };
     survey.groups.iter().filter(is_damaged).collect()
 }

@@ -15,7 +15,7 @@ use hikyaku_metadata::{ClusterRecord, FormatLevel, GroupKey, Replicas, Role};
 use hikyaku_proto::node as wire;
 use hikyaku_raft::{DiskSpace, space_from_wire};
 
-use crate::health::Condition;
+use crate::health::{Condition, ConditionKind};
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
 use crate::node::Node;
@@ -70,6 +70,21 @@ struct NodeAnswer {
     conditions: Vec<wire::Condition>,
     space: Option<DiskSpace>,
     release: String,
+}
+
+impl NodeAnswer {
+    /// Whether the node's replica of a group is stale, or is a voter that its stale volume no longer runs.
+    fn is_stale(&self, node: u64, group: GroupKey, role: Role) -> bool {
+        let kind = ConditionKind::StaleVolume.name();
+        // A node also relays the conditions of other nodes.
+        let has_stale_volume = self
+            .conditions
+            .iter()
+            .any(|condition| condition.node == node && condition.kind == kind);
+        let is_missing =
+            matches!(role, Role::Voter | Role::Leaving) && !self.applied.contains_key(&group);
+        self.old_copies.contains(&group) || (has_stale_volume && is_missing)
+    }
 }
 
 impl ClusterStatus {
@@ -129,11 +144,11 @@ impl Node {
         let asked = cluster.nodes.iter().filter(|record| record.is_member());
         let asked: Vec<u64> = asked.map(|record| record.node).collect();
         let answers = self.ask_all(asked, limit).await;
-        for (node, answer) in &answers {
-            for group in &answer.old_copies {
-                if let Some(replicas) = groups.get_mut(group) {
-                    let here = replicas.members.values_mut().find(|it| it.node == *node);
-                    here.into_iter().for_each(|it| it.role = Role::Damaged);
+        for (group, replicas) in &mut groups {
+            for member in replicas.members.values_mut() {
+                let answer = answers.get(&member.node);
+                if answer.is_some_and(|answer| answer.is_stale(member.node, *group, member.role)) {
+                    member.role = Role::Damaged;
                 }
             }
         }
@@ -300,6 +315,30 @@ mod tests {
     use hikyaku_metadata::{Member, ReplicaId};
 
     use super::*;
+
+    #[test]
+    fn a_voter_that_is_missing_from_a_stale_volume_is_stale() {
+        let rebuilt = group_with_number(1);
+        let missing = group_with_number(2);
+        let mut answer = NodeAnswer {
+            led: BTreeMap::new(),
+            applied: [(rebuilt, 5)].into(),
+            old_copies: Vec::new(),
+            conditions: Vec::new(),
+            space: None,
+            release: String::new(),
+        };
+        assert!(!answer.is_stale(1, missing, Role::Voter));
+        answer.conditions.push(wire::Condition {
+            node: 1,
+            kind: "stale_volume".to_owned(),
+            ..wire::Condition::default()
+        });
+        assert!(answer.is_stale(1, missing, Role::Voter));
+        assert!(!answer.is_stale(1, missing, Role::Joining));
+        assert!(!answer.is_stale(2, missing, Role::Voter));
+        assert!(!answer.is_stale(1, rebuilt, Role::Voter));
+    }
 
     #[test]
     fn a_replica_that_was_moved_away_does_not_lag() {
