@@ -186,7 +186,7 @@ impl Lane<'_> {
             return Ok(());
         }
         if published.is_empty() && !queue.is_fifo() && self.is_lost(&batch[0].0) {
-            self.drop_lost(to, &batch).await;
+            self.drop_lost(to, &batch).await?;
             return Ok(());
         }
         let (mut messages, mut bodies) = self.render(&queue, &batch, published).await?;

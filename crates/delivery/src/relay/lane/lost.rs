@@ -5,6 +5,7 @@
 
 use std::time::Duration;
 
+use hikyaku_cluster::CallError;
 use hikyaku_cluster::extension::Request;
 use hikyaku_queue::{Destination, Item, Operation, Report};
 
@@ -21,8 +22,12 @@ impl Lane<'_> {
         unreadable.is_lost_for((body.index, body.ordinal), LOST_FOR)
     }
 
-    /// Drops the first item of a batch, and records that as a failure of its subscription.
-    pub(super) async fn drop_lost(self, destination: Destination, batch: &[(Item, u64)]) {
+    /// Drops the first item of a batch, and records that as a failure of its subscription. After an error, the item stays.
+    pub(super) async fn drop_lost(
+        self,
+        destination: Destination,
+        batch: &[(Item, u64)],
+    ) -> Result<(), CallError> {
         let (item, _) = batch[0];
         let partition = self.source.partition();
         let report = Operation::Report(Report {
@@ -32,9 +37,12 @@ impl Lane<'_> {
             ),
             ..Report::new(item.subscription)
         });
-        // If the report is lost, the log and the metrics still show the loss.
         let request = Request::new(partition, item.topic, report);
-        self.node.router().call(&request).await.ok();
+        if let Err(error) = self.node.router().call(&request).await
+            && is_transient(error)
+        {
+            return Err(error);
+        }
         tracing::error!(
             partition = partition.0,
             topic = item.topic.0,
@@ -42,5 +50,26 @@ impl Lane<'_> {
             "dropped a published message that is corrupted on all replicas"
         );
         self.drop_items(destination, &batch[..1]);
+        Ok(())
+    }
+}
+
+/// Whether a failed report is retried. A lasting rejection, as for a deleted topic, must not block the outbox. The log and
+/// the metrics still show the loss.
+fn is_transient(error: CallError) -> bool {
+    matches!(error, CallError::Unavailable { .. } | CallError::Overloaded)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_report_is_retried_after_a_timeout_or_overload_but_not_for_a_deleted_topic() {
+        assert!(is_transient(CallError::Overloaded));
+        assert!(is_transient(CallError::Unavailable { no_effect: true }));
+        assert!(is_transient(CallError::Unavailable { no_effect: false }));
+        // The lane would take this error for the deletion of its destination.
+        assert!(!is_transient(CallError::QueueGone));
     }
 }
