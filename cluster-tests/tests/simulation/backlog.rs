@@ -51,6 +51,8 @@ enum Phase {
     Sending,
     #[default]
     Stored,
+    /// Nothing is received, so no space is freed.
+    Paused,
     Consuming,
 }
 
@@ -76,6 +78,20 @@ impl Backlog {
         *self.phase.borrow() == Phase::Sending
     }
 
+    /// Whether the run has a backlog.
+    pub fn exists(&self) -> bool {
+        self.bytes > 0
+    }
+
+    /// Stops the single receives. They would eventually make room for a repair that needs too much space.
+    pub fn pause(&self) {
+        self.phase.send_replace(Phase::Paused);
+    }
+
+    fn is_paused(&self) -> bool {
+        *self.phase.borrow() == Phase::Paused
+    }
+
     /// Lets all nodes consume the backlog.
     pub fn release(&self) {
         self.phase.send_replace(Phase::Consuming);
@@ -86,8 +102,11 @@ impl Backlog {
         self.ledger.all_delivered()
     }
 
-    /// How many messages have been delivered; `None` if none is left.
+    /// How many messages have been delivered; `None` if none is left, or the receives are paused.
     pub fn deliveries_while_busy(&self) -> Option<usize> {
+        if self.is_paused() {
+            return None;
+        }
         self.ledger.deliveries_while_busy(QUEUE)
     }
 
@@ -103,6 +122,9 @@ impl Backlog {
         while self.all_delivered().is_err() {
             let release = phases.wait_for(|phase| *phase == Phase::Consuming);
             let is_released = timeout(PROBE_PAUSE, release).await.is_ok();
+            if self.is_paused() {
+                continue;
+            }
             let max = if is_released { 10 } else { 1 };
             self.ledger.receive_up_to(node, QUEUE, max).await;
             sleep(RECEIVE_PAUSE).await;

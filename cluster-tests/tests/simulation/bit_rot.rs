@@ -51,13 +51,6 @@ impl Loss {
     }
 }
 
-/// Takes from some file what was written since the image was taken; says what, or nothing if there is no file yet.
-pub fn lose_writes(disk: &SimDisk, image: &SimDisk, rng: &mut StdRng) -> Option<String> {
-    let (path, loss) = (choose_file(disk, rng)?, Loss::ALL.choose(rng)?);
-    loss.apply(disk, &path, &image.content(&path).unwrap_or_default());
-    Some(format!("{path} is {loss:?}"))
-}
-
 /// Copies the file `extent` to an earlier image of the disk, whose log then lacks writes that `extent` records. Returns
 /// whether the image has changed.
 pub fn copy_extent(disk: &SimDisk, image: &SimDisk) -> bool {
@@ -93,7 +86,7 @@ pub fn flip(disk: &SimDisk, rng: &mut StdRng) -> Option<String> {
 }
 
 /// A file of a random kind, or the newest segment if the disk has none of that kind.
-fn choose_file(disk: &SimDisk, rng: &mut StdRng) -> Option<String> {
+pub fn choose_file(disk: &SimDisk, rng: &mut StdRng) -> Option<String> {
     let kind = KINDS.choose(rng)?;
     let mut files = disk.files();
     files.retain(|path| path.ends_with(kind) && !path.contains(".damaged"));

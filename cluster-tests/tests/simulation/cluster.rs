@@ -317,6 +317,7 @@ impl Run<'_> {
                 .then_some(())
                 .ok_or("a process keeps ending".to_owned())
         });
+        self.site.backlog.pause();
         self.forget_health();
         self.wait(sim, "full replication", |run| run.place.missing());
         self.compared += replicas::compare(&self.place.all());

@@ -65,6 +65,10 @@ const BREAKING: [Operation; 5] = [
 /// How far all clocks are ahead at a boot: from 20 minutes, which is a long outage, to beyond the retention of messages.
 const BOOT_AHEAD_MS: [i64; 3] = [20 * 60_000, 9 * 3_600_000, 30 * 86_400_000];
 
+/// How often `LostWrites` selects the newest segment in a run with a backlog. A random file is rarely that segment, and
+/// most other files have no recent write to lose.
+const SHORT_LOG_SHARE: f64 = 0.75;
+
 /// The machines of a run, and what is known of them.
 pub struct Place {
     machines: BTreeMap<&'static str, Arc<Machine>>,
@@ -82,7 +86,7 @@ pub struct Place {
     before_damage: BTreeMap<&'static str, SimDisk>,
     /// How far `BootClocks` has set all clocks ahead.
     boot_ahead_ms: i64,
-    /// Whether `MajorityDamage` has ended since this was last asked.
+    /// Whether `MajorityDamage` has affected a majority since this was last asked.
     has_new_damage: bool,
     /// The disks that hang, by server.
     hangs: BTreeMap<&'static str, Hang>,
@@ -145,7 +149,7 @@ impl Place {
             .collect()
     }
 
-    /// Returns `true` once after `MajorityDamage`.
+    /// Returns `true` once after `MajorityDamage` has affected a majority.
     pub fn take_new_damage(&mut self) -> bool {
         std::mem::take(&mut self.has_new_damage)
     }
@@ -264,8 +268,7 @@ impl Place {
             // After a power cut, the loss of the last second may be undetectable.
             Change::Ends(Fault::LostWrites) if machine.node().is_some() => {
                 machine.died(CrashKind::ProcessDeath);
-                let image = self.before_loss.take().expect("the fault has begun");
-                let lost = bit_rot::lose_writes(&machine.disk(), &image, &mut self.rng);
+                let lost = self.lose_writes(&machine.disk());
                 println!("fault {now:?} {server} {lost:?}");
             }
             Change::Begins(Fault::SlowDisk) => {
@@ -325,6 +328,19 @@ impl Place {
         true
     }
 
+    /// Takes from one file what was written during `LostWrites`. Describes the loss; `None` if there is no file yet.
+    fn lose_writes(&mut self, disk: &SimDisk) -> Option<String> {
+        let image = self.before_loss.take().expect("the fault has begun");
+        let path = if self.site.backlog.exists() && self.rng.random_bool(SHORT_LOG_SHARE) {
+            bit_rot::newest_segment(disk)?
+        } else {
+            bit_rot::choose_file(disk, &mut self.rng)?
+        };
+        let loss = one_of(&mut self.rng, bit_rot::Loss::ALL);
+        loss.apply(disk, &path, &image.content(&path).unwrap_or_default());
+        Some(format!("{path} is {loss:?}"))
+    }
+
     fn jump_all_clocks(&self, sim: &Sim<'_>, by_ms: i64) {
         println!("fault {:?} all clocks jump by {by_ms} ms", self.now(sim));
         for machine in self.machines.values() {
@@ -348,15 +364,18 @@ impl Place {
     }
 
     fn damage_majority(&mut self, now: Duration) {
+        let mut damaged = 0;
         for (server, image) in std::mem::take(&mut self.before_damage) {
             let machine = &self.machines[server];
             if bit_rot::copy_extent(&machine.disk(), &image) {
                 println!("fault {now:?} {server} loses the end of its log");
                 image.set_capacity(Some(self.site.volume_bytes()));
                 machine.replace_disk(image);
-                self.has_new_damage = true;
+                damaged += 1;
             }
         }
+        // A server that wrote nothing loses nothing, and a minority has to heal without an operator.
+        self.has_new_damage = 2 * damaged > self.site.topology.founders;
     }
 
     fn set_bandwidth(&self, machine: u64, bytes_per_second: Option<u64>) {
