@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use hikyaku_cluster::Node;
+use hikyaku_metadata::TenantId;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 
@@ -146,4 +147,16 @@ impl Backlog {
             retry("the backlog", send).await;
         }
     }
+}
+
+/// Whether a node leads the partition of the backlog.
+pub fn is_led_by(node: &Node) -> bool {
+    let (tenant, name) = QUEUE;
+    let tenant = TenantId::parse(tenant).expect("twelve digits");
+    let Some(queue) = node.catalogue().find(tenant, name) else {
+        return false;
+    };
+    let partition = queue.descriptor.spread[0];
+    let mut replicas = node.partitions().into_iter();
+    replicas.any(|replica| replica.partition() == partition && replica.leadership().serving)
 }

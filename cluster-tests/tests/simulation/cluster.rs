@@ -4,6 +4,8 @@
 //! draws their settings, a subset of the features and a subset of the faults. After the faults, every group must
 //! return to full replication with equal replicas, and the status must become healthy.
 
+pub mod stalled_queue;
+
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, BuildHasherDefault, DefaultHasher};
 use std::sync::Arc;
@@ -13,11 +15,12 @@ use futures_util::FutureExt;
 use hikyaku_chaos::history::{History, lines};
 use hikyaku_cluster_tests::replay;
 use hikyaku_metadata::Feature;
-use hikyaku_storage::SimDisk;
+use hikyaku_storage::{Hang, SimDisk};
 use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use turmoil::Sim;
 
+use super::backlog;
 use super::clients::{self, CLIENTS, DeadLetters, Spread};
 use super::faults::{Fault, FaultPlan, Faults, Frequency};
 use super::machine::Machine;
@@ -41,6 +44,10 @@ const PAUSE: Duration = Duration::from_millis(150);
 
 /// Of simulated time, after the clients' end: until the cluster is whole again.
 const MENDED_WITHIN: Duration = Duration::from_secs(120);
+
+/// The longest time for which the backlog's leader hangs: well beyond the limit of [`Stalls`]. The hang has to end,
+/// because corruption that is found late can leave the leader without a successor.
+const LEADER_HANG: Duration = Duration::from_secs(45);
 
 /// Steps of a millisecond between two comparisons of all replicas, two requests for the status, and two checks of what
 /// is awaited.
@@ -212,16 +219,9 @@ pub fn under_faults(
         begin_ms: start_ms + BEGIN_MS.start..start_ms + BEGIN_MS.end,
         faults: &draw_faults(&mut rng, topology),
     };
-    let mut run = Run {
-        site,
-        faults: Faults::of(seed, &plan, founders, others),
-        place: Place::new(machines, Arc::clone(site), slept, Arc::clone(&slot), rng),
-        monitor: Monitor::add(&mut sim),
-        stalls: Stalls::default(),
-        health: Ok(()),
-        steps: 0,
-        compared: 0,
-    };
+    let faults = Faults::of(seed, &plan, founders, others);
+    let place = Place::new(machines, Arc::clone(site), slept, Arc::clone(&slot), rng);
+    let mut run = Run::new(&mut sim, site, faults, place);
     clients::drive(&mut sim, &slot, |sim| run.after_step(sim));
     println!("the clients have ended at {:?}", sim.elapsed());
     run.expect_healing(&mut sim);
@@ -272,7 +272,28 @@ fn draw_faults(rng: &mut StdRng, topology: Topology) -> Vec<Frequency> {
     faults
 }
 
-impl Run<'_> {
+impl<'a> Run<'a> {
+    fn new(sim: &mut Sim<'_>, site: &'a Site, faults: Faults, place: Place) -> Self {
+        Self {
+            site,
+            faults,
+            place,
+            monitor: Monitor::add(sim),
+            stalls: Stalls::default(),
+            health: Ok(()),
+            steps: 0,
+            compared: 0,
+        }
+    }
+
+    /// Advances a run whose clients have ended by [`WAIT_STEPS`].
+    fn advance(&mut self, sim: &mut Sim<'_>) {
+        for _ in 0..WAIT_STEPS {
+            sim.step().expect("no host fails");
+            self.after_step(sim);
+        }
+    }
+
     /// Applies the faults and makes the checks that are due.
     fn after_step(&mut self, sim: &mut Sim<'_>) {
         let place = &mut self.place;
@@ -332,9 +353,36 @@ impl Run<'_> {
             self.site.volume_bytes()
         );
         self.site.backlog.release();
+        if self.site.topology.replication >= 3 {
+            self.hang_backlog_leader(sim);
+        }
         self.wait(sim, "delivery of the backlog", |run| {
             run.site.backlog.all_delivered()
         });
+    }
+
+    /// Blocks the reads of the backlog's leader, if there is one, while the backlog is consumed.
+    ///
+    /// `HungDisk` rarely affects that node, and other faults then replace the leader or make the status unhealthy. Here
+    /// only the product's own reaction can satisfy [`Stalls`]. Flushes continue, so that they cause no lag in the status.
+    fn hang_backlog_leader(&mut self, sim: &mut Sim<'_>) {
+        let leads =
+            |machine: &&Machine| machine.node().is_some_and(|node| backlog::is_led_by(&node));
+        let Some(leader) = self.place.all().into_iter().find(leads) else {
+            return;
+        };
+        println!(
+            "the reads of node {} hang at {:?}",
+            leader.number(),
+            sim.elapsed()
+        );
+        let disk = leader.disk();
+        disk.set_hang(Some(Hang::Reads));
+        let until = sim.elapsed() + LEADER_HANG;
+        while sim.elapsed() < until && self.site.backlog.all_delivered().is_err() {
+            self.advance(sim);
+        }
+        disk.set_hang(None);
     }
 
     /// Runs until `check` passes.
@@ -347,10 +395,7 @@ impl Run<'_> {
                 self.health,
                 lines::kept(&self.place.history())
             );
-            for _ in 0..WAIT_STEPS {
-                sim.step().expect("the clients have ended");
-                self.after_step(sim);
-            }
+            self.advance(sim);
         }
         println!("{what} at {:?}", sim.elapsed());
     }

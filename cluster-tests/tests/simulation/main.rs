@@ -246,6 +246,8 @@ const CASES: &[Case] = cases! {
         |seed| fake_server::run(seed, Fifo, Mistake::ForgetsDeduplication), breaks Deduplication;
     "long::a_clock_that_jumps_is_noticed" =>
         |seed| fake_server::run(seed, Standard, Mistake::ClockJumps), breaks Visibility;
+    "long::a_stalled_queue_with_a_healthy_status_is_noticed" =>
+        cluster::stalled_queue::is_noticed;
 };
 
 #[expect(
