@@ -133,6 +133,8 @@ const CASES: &[Case] = cases! {
         scenarios::hung_disks::all_disks_hang;
     "long::scenario_hung_reads_stop_no_sends_while_a_node_is_down" =>
         scenarios::hung_disks::reads_hang_while_a_node_is_down;
+    "long::scenario_hung_reads_on_all_nodes_stop_no_sends" =>
+        scenarios::hung_disks::reads_hang_on_all_nodes;
     "scenario_acknowledged_messages_survive_a_power_cut_of_all_nodes" =>
         |seed| power::all_nodes_lose_power(seed, power::Flushes::Complete);
     "scenario_acknowledged_messages_survive_a_power_cut_during_a_flush" =>

@@ -93,19 +93,51 @@ pub fn reads_hang_while_a_node_is_down(seed: u64) -> Outcome {
     if has_successor {
         cluster.kill(followers[0]);
     }
-    let is_sent = cluster.call(router, async |node, _| {
-        let separate = tenants::Tenants::default();
-        let send = separate.send(&node, (TENANT_A, "backlog"), 1, 100);
-        let outcome = timeout(FAILOVER, send).await;
-        Some(outcome == Ok(Some(())))
-    });
-    assert!(is_sent, "a send waits for the hung read on {hung}");
+    expect_send(&mut cluster);
     cluster.machine(hung).disk().set_hang(None);
     cluster.start(followers[0]);
     cluster.expect_progress(&cluster.running(), LONG);
     received += consume(&mut cluster, router, &queue);
     assert_eq!(received, MESSAGES + 1);
     cluster.finish()
+}
+
+/// Each leader of a queue in turn finds that its reads hang. The last one has to stay, and to keep its quorum.
+pub fn reads_hang_on_all_nodes(seed: u64) -> Outcome {
+    let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
+    let queue = uncached_backlog(&mut cluster);
+    let router = cluster.router();
+    let disks = [1, 2, 3].map(|node| cluster.machine(node).disk());
+    // Stops the other sends, which would displace new entries from the small cache.
+    cluster.expect_replicated(LONG);
+    for disk in &disks {
+        disk.set_hang(Some(Hang::Reads));
+    }
+    let mut received = consume(&mut cluster, router, &queue);
+    received += consume(&mut cluster, router, &queue);
+    let group = GroupKey::Partition(queue.descriptor.spread[0]);
+    let before = leaders(&mut cluster)[&group];
+    cluster.run_for(FAILOVER);
+    expect_send(&mut cluster);
+    assert_eq!(leaders(&mut cluster)[&group], before, "leader and term");
+    for disk in &disks {
+        disk.set_hang(None);
+    }
+    cluster.expect_progress(&cluster.running(), LONG);
+    received += consume(&mut cluster, router, &queue);
+    assert_eq!(received, MESSAGES + 1);
+    cluster.finish()
+}
+
+/// Adds a message to the backlog within [`FAILOVER`].
+fn expect_send(cluster: &mut Driver) {
+    let is_sent = cluster.call(cluster.router(), async |node, _| {
+        let separate = tenants::Tenants::default();
+        let send = separate.send(&node, (TENANT_A, "backlog"), 1, 100);
+        let outcome = timeout(FAILOVER, send).await;
+        Some(outcome == Ok(Some(())))
+    });
+    assert!(is_sent, "a send waits for a hung read");
 }
 
 /// Creates a queue whose messages are only on disk, and become dead letters after one receive.
