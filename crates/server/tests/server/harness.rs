@@ -1,8 +1,8 @@
 //! A node with a certificate, and clients that trust it.
 
 use bytes::Bytes;
-use hikyaku_server::run::run;
-use hikyaku_server::{Loaded, RunError};
+use hikyaku_server::run::run_on;
+use hikyaku_server::{Loaded, OperatingSystem, Platform, RunError};
 use hikyaku_test_support::wait::{Wait, retry, retry_unless};
 use http_body_util::{BodyExt, Full};
 use hyper::body::Incoming;
@@ -19,7 +19,7 @@ use std::thread::{self, JoinHandle};
 use tempfile::TempDir;
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
-use tokio::sync::oneshot;
+use tokio::sync::{oneshot, watch};
 use tokio_rustls::TlsConnector;
 
 const NAME: &str = "localhost";
@@ -59,6 +59,11 @@ pub struct Node {
 impl Node {
     /// Starts a node with this certificate. `more` has further keys of the configuration.
     pub async fn start(pair: &Pair, more: &[(&str, &str)]) -> Self {
+        Self::start_on(Arc::new(OperatingSystem::default()), pair, more)
+    }
+
+    /// Like [`Self::start`], on a given platform.
+    pub fn start_on(platform: Arc<dyn Platform>, pair: &Pair, more: &[(&str, &str)]) -> Self {
         let directory = tempfile::tempdir().unwrap();
         let files = TlsFiles::in_directory(&directory);
         files.write(pair);
@@ -85,7 +90,11 @@ impl Node {
             address,
             directory,
             stop,
-            running: thread::spawn(move || Runtime::new().unwrap().block_on(run(config, shutdown))),
+            running: thread::spawn(move || {
+                let (_, reloads) = watch::channel(0);
+                let node = run_on(platform, config, shutdown, reloads, None);
+                Runtime::new().unwrap().block_on(node)
+            }),
         }
     }
 

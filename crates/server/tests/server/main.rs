@@ -9,6 +9,7 @@
 mod access;
 mod configuration;
 mod harness;
+mod hung_disk;
 mod listeners;
 mod operators;
 mod resources;
