@@ -53,7 +53,7 @@ impl Elections {
                         core.allowance_ms.store(allowance_ms, Ordering::Relaxed);
                         let group = core.id;
                         let is_led = core.leader_contact.is_within(self.overdue_after()) || core.leads();
-                        if !is_led && !core.log.watchdog().is_hung() && running.insert(group) {
+                        if !is_led && !core.is_suspended_by_disk() && running.insert(group) {
                             timers.push(self.run_timer(core).map(move |_| group));
                         }
                     }
@@ -82,7 +82,7 @@ impl Elections {
     /// Whether the replica may become the leader.
     pub fn is_eligible(&self, core: &GroupCore) -> bool {
         core.participation.campaigns()
-            && !core.log.watchdog().is_hung()
+            && !core.is_suspended_by_disk()
             && !self.clock_is_far_off.load(Ordering::Relaxed)
     }
 
@@ -93,7 +93,7 @@ impl Elections {
             let is_unchanged = Arc::ptr_eq(&self.directory.group(core.id)?, &core)
                 && (vote_of(&core), core.leader_contact.last()) == (vote, contact)
                 && !core.leads()
-                && !core.log.watchdog().is_hung();
+                && !core.is_suspended_by_disk();
             is_unchanged.then(|| self.allowance())
         };
         let shortest = Duration::from_millis(self.settings.election_min_ms);
@@ -109,6 +109,11 @@ impl Elections {
                 |extra: Duration| shortest + extra + (longest - shortest + extra).mul_f64(share);
             countdown(|| allowance().map(timeout)).await?;
             end_lease(&core, vote).await?;
+            if core.log.watchdog().is_hung() {
+                // A voter that can read gets the first chance.
+                countdown(|| Some(longest + allowance()?)).await?;
+                end_lease(&core, vote).await?;
+            }
             while !self.is_eligible(&core) {
                 countdown(|| allowance().and(Some(STEP))).await?;
                 end_lease(&core, vote).await?;

@@ -198,6 +198,7 @@ impl FastFailover {
         next_term.is_some_and(|term| !core.leader_contact.has_pre_voted(term))
             && core.leader_contact.is_suspected()
             && self.elections.is_eligible(core)
+            && !core.log.watchdog().is_hung()
     }
 }
 

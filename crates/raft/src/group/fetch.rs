@@ -122,6 +122,12 @@ impl BodyFetcher {
         (found, answered)
     }
 
+    /// Whether a node has a replica of the group on a disk that does not hang. Reads nothing from that disk.
+    pub async fn serves_reads(&self, node: u64, group: u64) -> bool {
+        let response = self.ask(node, group, &[]).await;
+        response.is_some_and(|response| response.hosted)
+    }
+
     async fn ask(&self, node: u64, group: u64, names: &[BodyName]) -> Option<wire::BodiesResponse> {
         let channel = self.peers.channel(node)?;
         let wanted = names.iter().map(|(entry, ordinal)| wire::WantedBody {

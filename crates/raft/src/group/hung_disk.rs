@@ -5,8 +5,10 @@
 //! the leader stays.
 //!
 //! The replicas of the node also start no elections (`election_timer`), and reject entries, votes and leadership
-//! (`transport::stream_server`). If only reads hang, a replica still accepts entries and votes while too few other voters
-//! are reachable. Its leader cannot resign then, so the replica is not chosen as a successor.
+//! (`transport::stream_server`). That includes hung reads: a replica that cannot read an entry cannot pass it on, so it
+//! must not hold the only copy after the leader has failed.
+//!
+//! If only reads hang, and the other voters with a working disk are no majority, a replica takes part all the same.
 
 use std::collections::BTreeSet;
 use std::sync::atomic::Ordering;
@@ -17,7 +19,6 @@ use hikyaku_storage::{DiskState, DiskWatchdog, Log};
 use openraft::async_runtime::WatchReceiver;
 use tokio::time::{sleep, timeout};
 
-use crate::consensus::codec;
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
 use crate::tick::until_tick;
@@ -28,7 +29,7 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(2_500);
 /// How often the successors are checked. In the first interval, the returns of interrupted receives are committed.
 const CHECK_INTERVAL: Duration = Duration::from_millis(400);
 
-/// How long a node may take to respond before its voters count as unreachable.
+/// How long a node may take to respond before its voter counts as failed.
 const PRESENCE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Runs the disk's watchdog, and resigns while the disk hangs. Runs until it is aborted.
@@ -47,43 +48,15 @@ pub async fn run(directory: Directory, log: Log) {
             tokio::select! {
                 biased;
                 () = disk.recovers() => {}
-                _ = join_all(groups.iter().map(|core| core.try_to_resign())) => sleep(CHECK_INTERVAL).await,
+                _ = join_all(groups.iter().map(|core| core.respond_to_hang())) => sleep(CHECK_INTERVAL).await,
             }
         }
     };
-    let quorum_checks = async {
-        loop {
-            disk.reaches(DiskState::Hung).await;
-            find_needed_replicas(&directory).await;
-            sleep(CHECK_INTERVAL).await;
-        }
-    };
-    tokio::join!(ticks, resignations, quorum_checks);
-}
-
-/// Notes for each local replica whether the reachable voters lack a majority without it.
-async fn find_needed_replicas(directory: &Directory) {
-    let Some(peers) = directory
-        .all()
-        .first()
-        .map(|core| core.fetcher.peers.clone())
-    else {
-        return;
-    };
-    let peers = &peers;
-    let probe =
-        |node: u64| async move { peers.is_there(node, PRESENCE_TIMEOUT).await.then_some(node) };
-    let responses = join_all(peers.nodes().into_iter().map(probe)).await;
-    let reachable: BTreeSet<u64> = responses.into_iter().flatten().collect();
-    for core in directory.all() {
-        let is_needed = !core.has_majority_on(&reachable);
-        core.is_needed_for_quorum
-            .store(is_needed, Ordering::Relaxed);
-    }
+    tokio::join!(ticks, resignations);
 }
 
 impl GroupCore {
-    /// Whether this replica rejects entries and votes because its disk hangs.
+    /// Whether this replica rejects entries, votes and leadership because its disk hangs.
     pub fn is_suspended_by_disk(&self) -> bool {
         let disk = self.log.watchdog();
         if self.is_needed_for_quorum.load(Ordering::Relaxed) {
@@ -102,16 +75,29 @@ impl GroupCore {
         }
     }
 
-    fn has_majority_on(&self, nodes: &BTreeSet<u64>) -> bool {
-        let metrics = self.raft().server_metrics();
-        let seen = metrics.borrow_watched();
-        let membership = codec::membership_to_wire(seen.membership_config.membership());
-        membership.voters.iter().all(|set| {
-            let present = membership.replicas.iter().filter(|member| {
-                set.replicas.contains(&member.replica) && nodes.contains(&member.node)
-            });
-            2 * present.count() > set.replicas.len()
-        })
+    /// Notes whether the quorum needs this replica, and resigns if another voter would serve better.
+    async fn respond_to_hang(&self) {
+        let working = self.working_voters().await;
+        let is_needed = !is_majority(&working, &self.view().sets);
+        self.is_needed_for_quorum
+            .store(is_needed, Ordering::Relaxed);
+        if !working.is_empty() || self.log.watchdog().writes_hang() {
+            self.try_to_resign(&working).await;
+        }
+    }
+
+    /// The other voters that respond, and whose disks do not hang.
+    async fn working_voters(&self) -> BTreeSet<u64> {
+        let limit = self.with_allowance(PRESENCE_TIMEOUT);
+        let mut voters = self.view().members().voters;
+        voters.remove(&self.replica);
+        let mut probes = Vec::new();
+        for (replica, voter) in voters {
+            let response = timeout(limit, self.fetcher.serves_reads(voter.node, self.id));
+            probes.push(async move { (response.await == Ok(true)).then_some(replica) });
+        }
+        let responses = join_all(probes).await;
+        responses.into_iter().flatten().collect()
     }
 
     /// Whether this replica has given up the leadership of `term`. Its core learns of the successor only after a flush.
@@ -120,13 +106,13 @@ impl GroupCore {
     }
 
     /// Returns `None` if this replica does not lead, or has no successor.
-    async fn try_to_resign(&self) -> Option<()> {
+    async fn try_to_resign(&self, working: &BTreeSet<u64>) -> Option<()> {
         let term = self.leadership.borrow().term;
         if self.has_resigned(term) || !self.is_replaceable() {
             return None;
         }
         let limit = self.with_allowance(PROBE_TIMEOUT);
-        let successor = timeout(limit, self.probe_successors()).await.ok()?;
+        let successor = timeout(limit, self.probe_successors(working)).await.ok()?;
         self.transfer_term.store(term, Ordering::Relaxed);
         self.raft()
             .trigger()
@@ -153,14 +139,12 @@ impl GroupCore {
     fn is_replaceable(&self) -> bool {
         let mut view = self.view();
         view.heard.remove(&self.replica);
-        let has_majority =
-            |voters: &BTreeSet<u64>| 2 * voters.intersection(&view.heard).count() > voters.len();
-        view.sets.iter().all(has_majority)
+        is_majority(&view.heard, &view.sets)
             && view.best_successor(self.replica, false, |_| ()).is_some()
     }
 
     /// Appends an empty entry, and waits for a voter that has flushed it.
-    async fn probe_successors(&self) -> u64 {
+    async fn probe_successors(&self, working: &BTreeSet<u64>) -> u64 {
         let last_index = self.log.state().last.map_or(0, |id| id.index);
         let raft = self.raft();
         // The response is not needed, and may depend on this node's disk.
@@ -169,24 +153,34 @@ impl GroupCore {
             sleep(CHECK_INTERVAL)
         );
         loop {
-            if let Some(successor) = self.successor_beyond(last_index) {
+            if let Some(successor) = self.successor_beyond(last_index, working) {
                 return successor;
             }
             sleep(CHECK_INTERVAL).await;
         }
     }
 
-    /// A voter that can lead at once, and has flushed an entry after `index`.
-    fn successor_beyond(&self, index: u64) -> Option<u64> {
+    /// A voter that can lead at once, and has flushed an entry after `index`. A voter whose reads hang only replaces a
+    /// leader that cannot write.
+    fn successor_beyond(&self, index: u64, working: &BTreeSet<u64>) -> Option<u64> {
         let metrics = self.raft().metrics();
         let flushed = metrics.borrow_watched().replication.clone()?;
         let mut view = self.view();
+        let accepts_hung_reads = self.log.watchdog().writes_hang();
         view.heard.retain(|replica| {
             let last = flushed.get(replica).and_then(Option::as_ref);
             last.is_some_and(|last| last.index() > index)
+                && (accepts_hung_reads || working.contains(replica))
         });
         // The hash spreads the groups over the nodes.
         let preference = |node: u64| (node ^ self.id).wrapping_mul(0x9e37_79b9_7f4a_7c15);
         view.best_successor(self.replica, false, preference)
     }
+}
+
+/// Whether the replicas are a majority of each set of voters.
+fn is_majority(replicas: &BTreeSet<u64>, voter_sets: &[BTreeSet<u64>]) -> bool {
+    voter_sets
+        .iter()
+        .all(|voters| 2 * voters.intersection(replicas).count() > voters.len())
 }

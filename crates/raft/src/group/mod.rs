@@ -186,7 +186,7 @@ pub struct GroupCore {
     pub transfer_term: AtomicU64,
     /// The last term in which it did so because its disk hung.
     pub resigned_term: AtomicU64,
-    /// Whether too few other voters were reachable when the disk last hung.
+    /// Whether too few other voters were working when the disk last hung.
     pub is_needed_for_quorum: AtomicBool,
     pub clock: Arc<dyn GroupClock>,
     pub machine: Arc<dyn AnyMachine>,

@@ -313,8 +313,9 @@ async fn put(directory: &Directory, request: wire::PeerRequest) -> Result<Answer
     let core = directory.get(request.group, request.target)?;
     match required(request.request, "a request's content")? {
         Content::Append(append) => Ok(Answer::Append(put_append(&core, append).await?)),
-        Content::Vote(_) if core.is_suspended_by_disk() => Err(Refusal::DiskHung),
-        Content::Transfer(_) if core.log.watchdog().is_hung() => Err(Refusal::DiskHung),
+        Content::Vote(_) | Content::Transfer(_) if core.is_suspended_by_disk() => {
+            Err(Refusal::DiskHung)
+        }
         Content::Vote(vote) => Ok(Answer::Vote(put_vote(&core, vote).await?)),
         Content::Transfer(transfer) => Ok(Answer::Transfer(put_transfer(&core, transfer).await?)),
         Content::Submit(_) | Content::Park(_) | Content::GivenUp(_) => {
