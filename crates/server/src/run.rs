@@ -180,7 +180,13 @@ async fn run_node(
     } = prepared;
     let opening = config.roles.storage.then(|| {
         warn_without_zone(&config);
-        Storage::open(&platform, &config, Arc::clone(&net), Arc::clone(&clock))
+        Storage::open(
+            &platform,
+            &config,
+            Arc::clone(&net),
+            Arc::clone(&clock),
+            clients.startup_status.clone(),
+        )
     });
     let storage = OptionFuture::from(opening).await.transpose()?;
     let storage = storage.as_ref();
@@ -319,6 +325,7 @@ async fn start_node(
         founding,
         membership,
         log,
+        startup_probe,
         ..
     }) = storage
     else {
@@ -339,6 +346,9 @@ async fn start_node(
     let resumed = membership.resume_bootstrap(settings.founds_groups);
     settings.bootstrapped_at_latest_level = resumed.map_err(RunError::Membership)?;
     let started = Node::start(settings, parts).await;
+    if let Some(probe) = startup_probe {
+        probe.cancel();
+    }
     match &started {
         Ok(node) => founding.set_node(node),
         Err(StartError::Copied { .. }) => membership.mark_copy().map_err(RunError::Membership)?,

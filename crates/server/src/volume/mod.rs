@@ -9,6 +9,7 @@ pub(crate) mod membership;
 pub(crate) mod node_id;
 pub(crate) mod permissions;
 mod small_file;
+mod startup_probe;
 pub(crate) mod storage;
 pub(crate) mod time_notes;
 

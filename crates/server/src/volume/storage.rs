@@ -8,9 +8,11 @@ use hikyaku_cluster::{
 };
 use hikyaku_raft::{Identity, Net, Peers, Process, RaftNode, salvage_as_stale};
 use hikyaku_storage::{Disk, Log, LogConfig, OpenError, Salvage, Work, restore_quarantined_log};
-use hikyaku_tasks::blocking;
+use hikyaku_tasks::{Task, blocking};
+use tokio::sync::watch;
 
 use super::membership::Membership;
+use super::startup_probe::StartupProbe;
 use super::{completeness, node_id};
 use crate::config::Config;
 use crate::error::RunError;
@@ -24,6 +26,8 @@ pub(crate) struct Storage {
     pub log: Log,
     pub catalogue: Arc<dyn CatalogueCopy>,
     pub raft: Arc<RaftNode>,
+    /// Runs until the node has started. A simulated disk cannot block, and has none.
+    pub startup_probe: Option<Task>,
 }
 
 /// Opens the log of a node.
@@ -42,12 +46,20 @@ impl Storage {
         config: &Arc<Config>,
         net: Arc<dyn Net>,
         clock: Arc<dyn Clock>,
+        status: watch::Sender<String>,
     ) -> Result<Self, RunError> {
         let unusable = |source| RunError::Volume {
             path: config.data_dir.clone(),
             source,
         };
         let (disk, work) = platform.open_disk(config).map_err(unusable)?;
+        let startup_probe = (work == Work::Thread).then(|| {
+            let disk = Arc::clone(&disk);
+            let probe = StartupProbe { disk, status };
+            platform
+                .supervisor()
+                .spawn_restarting("startup_probe", probe, StartupProbe::run)
+        });
         completeness::check_files(&*disk).map_err(unusable)?;
         let node = node_id::of_volume(&*disk, || platform.new_node_id())?;
         let membership = Arc::new(Membership::new(Arc::clone(&disk)));
@@ -104,6 +116,7 @@ impl Storage {
             log,
             catalogue,
             raft,
+            startup_probe,
         })
     }
 }
