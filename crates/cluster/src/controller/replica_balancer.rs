@@ -20,6 +20,7 @@ use tokio::time::Instant;
 
 use crate::clock::millis;
 use crate::controller::transfer_backoff::TransferBackoff;
+use crate::health::ConditionKind;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::dissemination::Dissemination;
 use crate::state_machines::group_number;
@@ -89,11 +90,19 @@ impl ReplicaBalancer {
             let mut seen = self.observed(metadata, since);
             transfers.observe(&seen.leaders);
             let nodes = seen.silent_ms.keys().copied();
-            for node in nodes.clone() {
-                if self.view.conditions.has_stalled_disk(node) {
-                    transfers.stalled(node);
-                }
+            let conditions = &self.view.conditions;
+            let mut stalled: BTreeSet<u64> = nodes
+                .clone()
+                .filter(|node| conditions.has_stalled_disk(*node))
+                .collect();
+            if conditions.is_raised(ConditionKind::DiskStalled) {
+                stalled.insert(self.view.node);
             }
+            let running = seen
+                .silent_ms
+                .values()
+                .filter(|silent_ms| **silent_ms <= self.limits.alive_within_ms);
+            transfers.observe_stalls(&stalled, running.count());
             seen.failed_to_lead = nodes.filter(|node| !transfers.allows(*node)).collect();
             plan(metadata, &seen, &self.limits)
         });

@@ -3,9 +3,10 @@
 //! A node with a much slower disk than the other voters loses the election that a transfer starts, and each attempt
 //! leaves a group without a leader for a second or two.
 //!
-//! A node whose disk has stalled also has to wait, because its next stall would interrupt its groups again.
+//! A node whose disk has stalled also has to wait, because its next stall would interrupt its groups again. A stall of
+//! all disks shows no node to be worse than another, and is forgotten.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hikyaku_backoff::Backoff;
@@ -28,6 +29,8 @@ pub struct TransferBackoff {
     unconfirmed: BTreeMap<u64, Unconfirmed>,
     /// When each node last reported a stalled disk.
     stalled_at: BTreeMap<u64, Instant>,
+    /// The nodes that still report a stall that all nodes had.
+    in_shared_stall: BTreeSet<u64>,
 }
 
 struct Unconfirmed {
@@ -54,9 +57,18 @@ impl TransferBackoff {
         );
     }
 
-    /// Records that `node` reports a stalled disk.
-    pub fn stalled(&mut self, node: u64) {
-        self.stalled_at.insert(node, Instant::now());
+    /// Records which of the `node_count` running nodes report a stalled disk now.
+    pub fn observe_stalls(&mut self, stalled: &BTreeSet<u64>, node_count: usize) {
+        if stalled.len() >= node_count {
+            self.in_shared_stall.clone_from(stalled);
+        }
+        for node in self.in_shared_stall.difference(stalled) {
+            self.stalled_at.remove(node);
+        }
+        self.in_shared_stall.retain(|node| stalled.contains(node));
+        for node in stalled {
+            self.stalled_at.insert(*node, Instant::now());
+        }
     }
 
     /// Forgets the transfers that have succeeded.
@@ -85,9 +97,20 @@ mod tests {
     #[tokio::test(crate = "seeded", start_paused = true)]
     async fn a_node_gets_no_leadership_for_a_while_after_a_stall() {
         let mut transfers = TransferBackoff::default();
-        transfers.stalled(2);
+        transfers.observe_stalls(&BTreeSet::from([2]), 3);
+        transfers.observe_stalls(&BTreeSet::new(), 3);
         assert!(!transfers.allows(2) && transfers.allows(3));
         tokio::time::advance(STALL_PAUSE).await;
+        assert!(transfers.allows(2));
+    }
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn a_stall_of_all_disks_is_forgotten_when_it_ends() {
+        let mut transfers = TransferBackoff::default();
+        transfers.observe_stalls(&BTreeSet::from([1, 2, 3]), 3);
+        transfers.observe_stalls(&BTreeSet::from([2]), 3);
+        assert!(transfers.allows(1) && !transfers.allows(2));
+        transfers.observe_stalls(&BTreeSet::new(), 3);
         assert!(transfers.allows(2));
     }
 
