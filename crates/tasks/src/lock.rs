@@ -77,10 +77,14 @@ impl<T> RwLock<T> {
     }
 }
 
+// Development builds would otherwise pay a call for each lock.
+#[inline(always)]
 #[track_caller]
 fn unwrap_or_stop<T>(locked: LockResult<T>) -> T {
-    let location = Location::caller();
-    locked.unwrap_or_else(|_| stop(location))
+    match locked {
+        Ok(value) => value,
+        Err(_) => stop(Location::caller()),
+    }
 }
 
 /// Exits without unwinding, because destructors take locks too.

@@ -3,7 +3,7 @@
 //! A receive hides its messages before the size of their bodies is known, and returns those that do not fit. In
 //! between, the queue looks empty to other receives. These wait for the outcome, and are throttled if messages return.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::StreamExt;
@@ -75,14 +75,10 @@ impl PendingDeliveries {
         Contention(pending.map(|it| it.lacks_memory.clone()).collect())
     }
 
-    /// The queues with a pending delivery whose visibility timeout has ended by the log time `at_ms`.
-    pub fn overdue_queues(&self, at_ms: u64) -> BTreeSet<QueueId> {
-        let is_overdue = |pending: &Pending| pending.visible_at_ms <= at_ms && pending.may_return();
-        let overdue = self
-            .0
-            .iter()
-            .filter(|(_, pending)| pending.iter().any(is_overdue));
-        overdue.map(|(queue, _)| *queue).collect()
+    /// Whether a queue has a pending delivery whose visibility timeout has ended by the log time `at_ms`.
+    pub fn has_overdue(&self, queue: QueueId, at_ms: u64) -> bool {
+        let mut deliveries = self.0.get(&queue).into_iter().flatten();
+        deliveries.any(|pending| pending.visible_at_ms <= at_ms && pending.may_return())
     }
 
     /// Forgets completed and expired deliveries.

@@ -7,6 +7,7 @@
 //! clock, so a process that was frozen does not blame its disk.
 
 use std::collections::VecDeque;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
@@ -49,6 +50,8 @@ pub enum DiskState {
 pub struct DiskWatchdog {
     calls: Mutex<Calls>,
     state: watch::Sender<DiskState>,
+    /// Spares the requests of a healthy node the lock of `state`.
+    is_responsive: AtomicBool,
     readers: Arc<Semaphore>,
 }
 
@@ -79,12 +82,16 @@ impl DiskWatchdog {
         Self {
             calls: Mutex::default(),
             state: watch::Sender::default(),
+            is_responsive: AtomicBool::new(true),
             readers: Arc::new(Semaphore::new(READERS_MAX)),
         }
     }
 
     /// The state as of the last tick.
     pub fn state(&self) -> DiskState {
+        if self.is_responsive.load(Ordering::Relaxed) {
+            return DiskState::Responsive;
+        }
         *self.state.borrow()
     }
 
@@ -128,6 +135,8 @@ impl DiskWatchdog {
         let before = self.state();
         let after = self.calls().tick(before);
         if after != before {
+            self.is_responsive
+                .store(after == DiskState::Responsive, Ordering::Relaxed);
             self.state.send_replace(after);
         }
     }

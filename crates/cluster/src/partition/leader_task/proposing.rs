@@ -29,9 +29,16 @@ impl LeaderTask {
             self.admit_ready_calls().await;
         }
         let disk = self.group.disk().state();
-        self.screen_calls(disk);
+        let is_hung = matches!(disk, DiskState::Hung);
+        let is_slow = matches!(disk, DiskState::Slow | DiskState::Stalled);
+        if is_hung {
+            self.reject_calls_for_hung_disk();
+        }
         // A return is valid only until the deadline of its receive, so it cannot wait for a hung disk.
-        while self.is_due() || (disk == DiskState::Hung && self.has_waiting_return()) {
+        while self.is_due() || (is_hung && self.has_waiting_return()) {
+            if is_slow && self.reject_receives_behind_reads() {
+                continue;
+            }
             let time = self.entry_time();
             let batch_bytes = self.raft.peers().batch_bytes();
             let batch = match self.is_forced_next() {
@@ -77,7 +84,7 @@ impl LeaderTask {
     }
 
     fn is_due(&mut self) -> bool {
-        self.serving && self.may_propose() && !self.lingers()
+        self.serving && !self.waiting.is_empty() && self.may_propose() && !self.lingers()
     }
 
     fn may_propose(&self) -> bool {

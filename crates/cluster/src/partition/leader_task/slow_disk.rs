@@ -6,8 +6,9 @@
 //! Once the disk hangs, all unanswered receives are taken back, and no others are proposed. Sends and deletes continue
 //! if only reads hang.
 
-use hikyaku_queue::Operation;
-use hikyaku_raft::DiskState;
+use std::collections::BTreeSet;
+
+use hikyaku_queue::{Operation, QueueId};
 
 use super::LeaderTask;
 use crate::partition::call::{Call, SubmitError, own_call};
@@ -28,19 +29,13 @@ const RETRACTED: SubmitError = SubmitError::NotLeader {
 const OVERDUE_MARGIN_MS: u64 = 100;
 
 impl LeaderTask {
-    /// Rejects the waiting calls that must not be proposed while the disk is in this state.
-    pub(super) fn screen_calls(&mut self, disk: DiskState) {
-        match disk {
-            DiskState::Responsive => {}
-            DiskState::Slow | DiskState::Stalled => self.reject_receives_behind_reads(),
-            DiskState::Hung => {
-                let can_write = self.serving && !self.group.disk().writes_hang();
-                self.retain_waiting(|task, call| {
-                    !call.forced && ((can_write && !is_receive(call)) || task.has_taken(call))
-                });
-                self.retract_proposed_receives();
-            }
-        }
+    /// Rejects the calls that a hung disk cannot serve.
+    pub(super) fn reject_calls_for_hung_disk(&mut self) {
+        let can_write = self.serving && !self.group.disk().writes_hang();
+        self.retain_waiting(|task, call| {
+            !call.forced && ((can_write && !is_receive(call)) || task.has_taken(call))
+        });
+        self.retract_proposed_receives();
     }
 
     /// Whether the return of a receive waits to be proposed.
@@ -50,13 +45,17 @@ impl LeaderTask {
             .any(|call| matches!(call.command.operation, Operation::ReturnUnread { .. }))
     }
 
-    fn reject_receives_behind_reads(&mut self) {
+    /// Rejects the waiting receives of queues with an overdue read. Returns whether there were any.
+    pub(super) fn reject_receives_behind_reads(&mut self) -> bool {
         let at_ms = self.now_ms() + OVERDUE_MARGIN_MS;
-        let overdue = self.pending_deliveries.overdue_queues(at_ms);
-        let must_wait = |call: &Call| is_receive(call) && overdue.contains(&call.command.queue);
-        if !overdue.is_empty() && self.waiting.iter().any(must_wait) {
-            self.retain_waiting(|_, call| !must_wait(call));
+        let receives = self.waiting.iter().filter(|call| is_receive(call));
+        let mut queues: BTreeSet<QueueId> = receives.map(|call| call.command.queue).collect();
+        queues.retain(|queue| self.pending_deliveries.has_overdue(*queue, at_ms));
+        if queues.is_empty() {
+            return false;
         }
+        self.retain_waiting(|_, call| !(is_receive(call) && queues.contains(&call.command.queue)));
+        true
     }
 
     fn retain_waiting(&mut self, keeps: impl Fn(&Self, &Call) -> bool) {
