@@ -155,6 +155,10 @@ const CASES: &[Case] = cases! {
         scenarios::restart_clocks::wrong_at_boot;
     "long::scenario_messages_sent_during_a_held_outage_do_not_age_by_it" =>
         scenarios::restart_clocks::sends_during_the_hold;
+    "long::scenario_schedules_created_during_a_held_outage_fire_no_past_tick" =>
+        scenarios::restart_clocks::schedules_during_the_hold;
+    "long::scenario_schedules_created_under_wrong_clocks_skip_no_tick" =>
+        scenarios::restart_clocks::schedules_before_a_correction;
     "long::scenario_a_step_of_the_clocks_before_a_restart_is_no_outage" =>
         scenarios::restart_clocks::a_step_before_a_restart;
     "long::scenario_a_cluster_that_is_to_encrypt_stores_no_plaintext" =>

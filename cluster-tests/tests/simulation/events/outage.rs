@@ -90,6 +90,25 @@ impl PendingTicks {
         pending
     }
 
+    /// A daily rule and a daily schedule, whose first ticks are at the next noon.
+    pub async fn at_next_noon(mut client: Client) -> Self {
+        const EXPRESSION: &str = "cron(0 12 * * ? *)";
+        inbox::create(client.clone()).await;
+        rules::create_scheduled(client.clone(), EXPRESSION).await;
+        let name = "daily";
+        let version = Version { name, number: 0 };
+        let timing = json!({ "ScheduleExpression": EXPRESSION });
+        let definition = version.definition(timing, json!({ "Arn": arn("sqs", STANDARD) }));
+        let created = write_schedule(&mut client, Method::POST, name, &definition).await;
+        assert!(created.is_some(), "{definition} is rejected");
+        let days = (client.now() + DAY / 2).as_secs() / DAY.as_secs();
+        let noon = days as u32 * DAY + DAY / 2;
+        Self::of(vec![
+            (rules::tick_labels(noon), noon),
+            (vec![version.label(noon)], noon),
+        ])
+    }
+
     fn of(ticks: Vec<(Vec<String>, Duration)>) -> Self {
         let expected = ticks.into_iter().map(|(labels, due)| Expectation {
             labels,

@@ -85,6 +85,33 @@ pub fn sends_during_the_hold(seed: u64) -> Outcome {
     cluster.finish()
 }
 
+/// A schedule and a rule are created while a real outage is held. They fire no tick from that outage.
+pub fn schedules_during_the_hold(seed: u64) -> Outcome {
+    let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
+    cluster.run_for(Duration::from_secs(3));
+    restart_all(&mut cluster, |cluster| cluster.sleep(JUMP));
+    expect_first_ticks(cluster, accept_time)
+}
+
+/// A schedule and a rule are created while the clocks are ahead after a boot. They skip no tick after the correction.
+pub fn schedules_before_a_correction(seed: u64) -> Outcome {
+    let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
+    cluster.run_for(Duration::from_secs(3));
+    restart_all(&mut cluster, |cluster| jump_all(cluster, JUMP_MS));
+    expect_first_ticks(cluster, |cluster| jump_all(cluster, -JUMP_MS))
+}
+
+fn expect_first_ticks(mut cluster: Driver, end_hold: impl FnOnce(&mut Driver)) -> Outcome {
+    expect_hold(&mut cluster);
+    let ticks =
+        cluster.through_router(async move |client| PendingTicks::at_next_noon(client).await);
+    cluster.run_for(Duration::from_secs(3));
+    end_hold(&mut cluster);
+    cluster.run_for(Duration::from_secs(5));
+    cluster.through_router(async move |client| ticks.expect_next(client).await);
+    cluster.finish()
+}
+
 /// All clocks step ahead, and the cluster restarts while it holds that step.
 pub fn a_step_before_a_restart(seed: u64) -> Outcome {
     let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);

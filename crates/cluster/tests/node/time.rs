@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{Clock, ConditionKind, Node, Outgoing, SystemClock, TimeNote, TimeNotes};
-use hikyaku_metadata::{Attributes, Feature};
+use hikyaku_metadata::{Attributes, Feature, SetPlan, SettingsPatch, TenantId, UpdateTenant};
 use hikyaku_queue::{Command, Reply};
 use hikyaku_storage::{CrashKind, SimDisk};
 use hikyaku_test_node::NodeBuilder;
@@ -380,4 +380,67 @@ async fn a_long_outage_counts_after_its_hold_and_only_for_earlier_messages() {
     }
     assert_eq!(node.conditions().detail(ConditionKind::TimeUncertain), None);
     node.stop().await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn idle_groups_do_not_count_a_step_before_a_restart_as_an_outage() {
+    for is_crash in [false, true] {
+        let mut machine = Machine::new();
+        let node = machine.start().await;
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let orders = queue(&node, "orders.fifo", true).await;
+        send(&node, &orders, vec![ordered("a", 1)]).await;
+        machine.set_wall_clock(10 * MINUTE_MS);
+        if is_crash {
+            tokio::time::sleep(Duration::from_secs(3)).await;
+            drop(node);
+            machine.lose_power();
+        } else {
+            node.stop().await;
+        }
+
+        let node = machine.start().await;
+        let again = try_send(&node, &orders, vec![ordered("a", 1)]).await;
+        assert!(again.expect("sent")[0].duplicate, "crash: {is_crash}");
+        let later = queue(&node, "later", false).await;
+        let passed_ms = later.created_at_ms.abs_diff(orders.created_at_ms);
+        assert!(passed_ms < MINUTE_MS, "crash: {is_crash}, {passed_ms} ms");
+        node.stop().await;
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_plan_that_is_assigned_during_a_held_outage_starts_at_the_real_time() {
+    for is_real in [true, false] {
+        let machine = Machine::new();
+        let node = machine.start().await;
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let plan = SetPlan {
+            name: "pro".to_owned(),
+            limits: Some(hikyaku_metadata::Limits::default()),
+        };
+        node.control().execute(plan).await.unwrap().unwrap();
+        node.stop().await;
+        machine.set_wall_clock(9 * HOUR_MS);
+
+        let node = machine.start().await;
+        let update = UpdateTenant {
+            tenant: TenantId::DEFAULT,
+            patch: SettingsPatch {
+                plan: Some(Some("pro".to_owned())),
+                ..SettingsPatch::default()
+            },
+        };
+        node.control().execute(update).await.unwrap().unwrap();
+        if is_real {
+            assert!(node.accept_time().await.is_empty());
+        } else {
+            machine.set_wall_clock(0);
+        }
+        tokio::time::sleep(Duration::from_secs(5)).await;
+        let tenant = node.catalogue().tenant(TenantId::DEFAULT).unwrap();
+        let error_ms = tenant.plans.start_ms().abs_diff(machine.clocks.wall_ms());
+        assert!(error_ms < MINUTE_MS, "real: {is_real}, {error_ms} ms");
+        node.stop().await;
+    }
 }

@@ -552,3 +552,20 @@ proptest! {
         prop_assert_eq!(source.taken, all);
     }
 }
+
+#[test]
+fn a_replay_finds_the_messages_of_a_held_outage_at_their_real_time() {
+    let mut source = Source::new(FIFO);
+    source.send(1);
+    source.now += 10 * SECOND;
+    let held = hikyaku_queue::HeldTime {
+        ahead_ms: HOUR.cast_signed(),
+        step_ms: 0,
+        has_outage: true,
+    };
+    source.host.hold(source.now, 0, held);
+    source.send(1);
+    source.set_order(open_ended(HOUR));
+    let page = source.host.partition.replay_page(QUEUE, ID, 10);
+    assert_eq!(page.map(|page| page.names), Some(vec![source.sent[1].0]));
+}
