@@ -55,8 +55,11 @@ pub const HEAR_VOTERS_LIMIT: Duration = Duration::from_secs(1);
 /// How often it checks whether it has them.
 pub const HEAR_VOTERS_INTERVAL: Duration = Duration::from_millis(20);
 
-/// How long the clocks of a replica count after its last response. It may have left the group.
+/// How long the clocks of a replica count after its last response. They may have changed since then.
 const READING_LIFETIME: Duration = Duration::from_secs(600);
+
+/// The same for a replica that is no voter. A learner responds more often than this.
+const NON_VOTER_READING_LIFETIME: Duration = Duration::from_secs(5);
 
 /// The log time and the time of day of one group. Shared by the leader's task, the router and the Raft
 /// transport.
@@ -231,6 +234,20 @@ impl LogClock {
         state.known.is_some()
             || state.others.len() >= others
             || answered.any(|other| other.estimate.is_some())
+    }
+
+    /// Forgets the clocks of the nodes that have left the group. `voters` returns the node of each voting replica.
+    pub fn forget_former_members(&self, voters: impl FnOnce() -> BTreeMap<u64, u64>) {
+        let now = self.clock.elapsed();
+        let is_recent = |other: &Other| now.saturating_sub(other.at) < NON_VOTER_READING_LIFETIME;
+        if self.leading_for().is_none() || self.lock().others.values().all(is_recent) {
+            return;
+        }
+        // This waits for the state machine, so the clock must not be locked.
+        let voters = voters();
+        self.lock()
+            .others
+            .retain(|node, other| is_recent(other) || voters.values().any(|voter| voter == node));
     }
 
     /// Leads no longer. What is known stays known.

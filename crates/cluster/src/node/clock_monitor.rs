@@ -1,4 +1,4 @@
-//! Raises a condition while the time of day of a group that this node leads is in doubt.
+//! Watches the clocks of the groups that this node leads, and raises a condition while a time of day is in doubt.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,12 +15,27 @@ const INTERVAL: Duration = Duration::from_secs(1);
 pub async fn monitor_clocks(view: Arc<ClusterView>) {
     loop {
         tokio::time::sleep(until_tick(INTERVAL)).await;
+        forget_former_members(&view);
         match view.clocks().find_map(LogClock::doubt) {
             Some(doubt) => view
                 .conditions
                 .raise(ConditionKind::TimeUncertain, describe(doubt)),
             None => view.conditions.clear(ConditionKind::TimeUncertain),
         }
+    }
+}
+
+fn forget_former_members(view: &ClusterView) {
+    for route in view.router.routes() {
+        if let Some(handle) = route.replica() {
+            route
+                .clock()
+                .forget_former_members(|| handle.group().voters());
+        }
+    }
+    let route = view.control.route();
+    if let Some(group) = route.replica() {
+        route.clock().forget_former_members(|| group.voters());
     }
 }
 

@@ -119,3 +119,18 @@ fn a_replica_that_stopped_long_before_the_group_shows_no_long_outage() {
     clock.lead(stopped());
     assert_eq!((clock.dated_time().day_ms, clock.doubt()), (wall_ms, None));
 }
+
+#[test]
+fn the_wrong_clock_of_a_former_member_is_forgotten() {
+    let (hands, clock) = clock_at(YEAR_MS);
+    clock.heard_follower(2, restarted(YEAR_MS + HOUR_MS, STOP.time_ms, STOP.day_ms));
+    clock.lead(stopped());
+    hands.pass(MINUTE_MS);
+    clock.forget_former_members(|| [(11, 1), (12, 2)].into());
+    assert_eq!(
+        clock.doubt(),
+        Some(TimeDoubt::NoMajority { spread_ms: HOUR_MS })
+    );
+    clock.forget_former_members(|| [(11, 1)].into());
+    assert_eq!(clock.doubt(), None);
+}
