@@ -44,6 +44,7 @@ pub use command::cluster::found::{Found, FoundError};
 pub use command::cluster::housekeep::{HOUSEKEEP_LIMIT, QUEUES_DROPPED_LIMIT};
 pub use command::cluster::join_node::{JoinNode, JoinNodeError, Joined};
 pub use command::cluster::raise_formats::RaiseFormats;
+pub use command::cluster::set_held_time::SetHeldTime;
 pub use command::cluster::set_node_state::{SetNodeState, SetNodeStateError};
 pub use command::cluster::set_replication::{SetReplication, SetReplicationError};
 pub use command::cluster::set_time_of_day::SetTimeOfDay;

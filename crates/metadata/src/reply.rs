@@ -94,7 +94,7 @@ pub enum Reply {
     MoveTaskAdvanced,
     /// To `RaiseFormats`, whether or not it changed anything.
     FormatsRaised,
-    /// To `SetTimeOfDay`.
+    /// To `SetTimeOfDay` and `SetHeldTime`.
     TimeOfDaySet,
     /// To `PauseQueue`.
     QueuePaused(Result<u64, PauseQueueError>),

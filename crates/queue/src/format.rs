@@ -108,6 +108,7 @@ features! {
     20 BlankNamesakes: "The metadata also records by name a deleted queue that has only tags, or that lacks the policy or tags of an earlier namesake.",
     20 RepeatedSubscribes: "The metadata records when `Subscribe` was last repeated for a subscription.",
     20 HeldOutages: "A partition records a jump of the wall clocks while it is held, and a long outage is held like a jump.",
+    21 EffectiveTime: "The metadata records a held jump or outage, and what is written during a held outage takes effect at the time of the wall clocks.",
 }
 
 impl FormatLevel {
@@ -146,6 +147,7 @@ impl FormatLevel {
             18 => Some("0.19.0"),
             19 => Some("0.20.0"),
             20 => Some("0.21.0"),
+            21 => Some("0.22.0"),
             _ => None,
         }
     }

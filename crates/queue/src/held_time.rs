@@ -1,6 +1,9 @@
 //! The difference between the wall clocks and the time of day that a leader has not accepted yet.
 //!
 //! It is in the log, so that a leader after a restart can tell an earlier step of the wall clocks from the outage.
+//!
+//! During a held outage, a group has two times. The time of day decides what is due, because that cannot be undone. The
+//! *effective time* includes the outage, and dates what is written, because a correction of the clocks can move a date back.
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
@@ -18,6 +21,26 @@ pub struct HeldTime {
     pub step_ms: i64,
     /// Whether the group has had an outage whose length is not accepted yet.
     pub has_outage: bool,
+}
+
+impl HeldTime {
+    /// How far the effective time is ahead of the time of day, in ms.
+    pub fn outage_ms(self) -> u64 {
+        if self.has_outage {
+            self.ahead_ms.max(0).unsigned_abs()
+        } else {
+            0
+        }
+    }
+}
+
+/// An outage that a partition holds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HeldOutage {
+    /// The index of the first entry after the outage.
+    pub first_index: u64,
+    /// See [`HeldTime::outage_ms`].
+    pub length_ms: u64,
 }
 
 /// The shortest outage that explains wall clocks which are `ahead_ms` ahead of the time of day, in ms.

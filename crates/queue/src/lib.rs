@@ -55,7 +55,7 @@ pub use descriptor::{
 pub use extensions::{ExtensionTag, Extensions};
 pub use format::{Feature, FormatLevel};
 pub use handle::{HandleKey, HandleSealer, InvalidHandle, ReceiptHandle};
-pub use held_time::{HeldTime, STEP_MS_MAX, shortest_outage_ms};
+pub use held_time::{HeldOutage, HeldTime, STEP_MS_MAX, shortest_outage_ms};
 pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, SubscriptionId};
 pub use limits::{DeliveryLimits, LIMITED_GROUPS_MAX, Limit, Rate};
 pub use messages::live_run::LiveRun;

@@ -38,6 +38,8 @@ pub struct ReplayPage {
     pub order: ReplayOrder,
     /// The cursor: the last name that earlier steps have passed.
     pub after: Name,
+    /// Messages with higher names came after the order.
+    pub last_before_order: Name,
     /// The bodies, in order.
     pub names: Vec<Name>,
     /// Empty unless the wall clocks have ever stepped: about when each was sent, by the present clocks.

@@ -13,6 +13,15 @@ use crate::ids::Name;
 const REMOVAL_MS: u64 = u64::MAX - 1;
 const TOMBSTONE_MS: u64 = u64::MAX;
 
+/// Stands for the next tick of a timer that had none, until the leader has computed it: the end of the year 9999.
+pub(crate) const UNKNOWN_TICK_MS: u64 = 253_402_214_400_000;
+
+/// The largest error of the clocks that a [`Tick::correction`] holds, in ms: about 1,000 years.
+const CLOCK_ERROR_MS_MAX: u64 = 1 << 45;
+
+/// A [`Tick::correction`] is scheduled at this time plus the error of the clocks.
+const CORRECTION_MS: u64 = UNKNOWN_TICK_MS - CLOCK_ERROR_MS_MAX - 1;
+
 /// Joins `is_enabled` in a timer's encoding if the number of skipped ticks follows.
 const HAS_SKIPPED: u8 = 2;
 
@@ -183,7 +192,7 @@ pub struct TimerPage {
     pub has_more: bool,
     /// How many timers the slice has, whatever the query.
     pub total: u64,
-    /// The time of day of the read, which the leader fills in; 0 from the state machine.
+    /// The effective time of the read, which the leader fills in; 0 from the state machine.
     pub day_ms: u64,
 }
 
@@ -221,6 +230,27 @@ impl AfterTick {
 }
 
 impl Tick {
+    /// One that has the leader compute the first tick again, because the timer was put by clocks that were `error_ms` ahead.
+    pub(crate) fn correction(due_ms: u64, error_ms: u64) -> Self {
+        Self {
+            at_ms: CORRECTION_MS + error_ms.min(CLOCK_ERROR_MS_MAX),
+            due_ms,
+        }
+    }
+
+    /// If this is a correction, the time from which a definition with the date `written_ms` has ticks.
+    pub fn corrected_start_ms(self, written_ms: u64) -> Option<u64> {
+        let error_ms = self
+            .at_ms
+            .checked_sub(CORRECTION_MS)
+            .filter(|error_ms| *error_ms <= CLOCK_ERROR_MS_MAX)?;
+        if written_ms <= self.due_ms {
+            // The date was right, so no earlier tick is missing.
+            return Some(self.due_ms);
+        }
+        Some(written_ms.saturating_sub(error_ms).min(self.due_ms))
+    }
+
     /// One that removes its timer, even a disabled one.
     pub const fn removal(due_ms: u64) -> Self {
         Self {

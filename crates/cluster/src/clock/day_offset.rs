@@ -48,6 +48,15 @@ pub struct DayReading {
     pub held: HeldTime,
 }
 
+impl DayReading {
+    /// Whether its held time differs from a logged one by more than readings of the same clocks do.
+    pub fn differs_from(self, logged: HeldTime) -> bool {
+        logged.has_outage != self.held.has_outage
+            || logged.ahead_ms.abs_diff(self.held.ahead_ms) > DAY_TOLERANCE_MS
+            || logged.step_ms.abs_diff(self.held.step_ms) > DAY_TOLERANCE_MS
+    }
+}
+
 #[derive(Default)]
 pub struct DayOffset {
     offset_ms: Option<i64>,

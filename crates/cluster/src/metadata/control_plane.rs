@@ -11,15 +11,17 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use hikyaku_backoff::Backoff;
 use hikyaku_metadata::{
-    Command, Envelope, Metadata, Reply, SetTimeOfDay, TypedCommand, encode_entry,
+    Command, Envelope, Metadata, Reply, SetHeldTime, SetTimeOfDay, TypedCommand, encode_entry,
 };
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Feature, FormatLevel, HeldTime, RequestId};
+use hikyaku_queue::{Feature, FormatLevel, RequestId};
 use hikyaku_raft::{DatedTime, Group, Peers, ProposeError};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use crate::clock::{DAY_TOLERANCE_MS, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LoggedTime, millis};
+use crate::clock::{
+    DAY_TOLERANCE_MS, DayReading, HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LoggedTime, millis,
+};
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::crowded_partitions::CrowdedPartitions;
 use crate::metadata::notifier::ChangeNotifier;
@@ -352,6 +354,18 @@ impl ControlPlane {
         self.execute_here(&envelope).await.is_ok()
     }
 
+    /// Writes an entry if this node leads the metadata, and the log lacks the jump or outage that it holds.
+    pub(crate) async fn log_held_time(&self) {
+        if self.leads().is_none() {
+            return;
+        }
+        let reading = self.route.clock().day_reading();
+        let change = self.with_metadata(|metadata| changed_hold(metadata, reading));
+        if change.flatten().is_some() {
+            self.execute_as_leader(Command::Housekeep).await;
+        }
+    }
+
     /// Runs the reconciler's commands as one entry, if this node leads the metadata.
     pub(crate) async fn execute_unfenced(
         &self,
@@ -371,14 +385,24 @@ impl ControlPlane {
         let (Some((_, now_ms)), Some(group)) = (self.leads(), self.route.replica()) else {
             return Err(self.elsewhere());
         };
-        let day_offset_ms = self.route.clock().day_offset_ms();
-        let day = group
-            .with_machine(|machine| changed_day(&machine.0, day_offset_ms))
-            .map(|set| Envelope {
-                command: Command::SetTimeOfDay(set),
+        let reading = self.route.clock().day_reading();
+        let time_changes = group.with_machine(|machine| {
+            [
+                changed_day(&machine.0, reading.offset_ms).map(Command::SetTimeOfDay),
+                changed_hold(&machine.0, reading).map(Command::SetHeldTime),
+            ]
+        });
+        let time_changes = time_changes.map(|change| {
+            change.map(|command| Envelope {
+                command,
                 ..envelopes[0]
-            });
-        let envelopes: Vec<Envelope> = day.into_iter().chain(envelopes).collect();
+            })
+        });
+        let envelopes: Vec<Envelope> = time_changes
+            .into_iter()
+            .flatten()
+            .chain(envelopes)
+            .collect();
         let head = encode_entry(now_ms, &envelopes);
         let submitted = group
             .submit(head.into(), Vec::new())
@@ -480,7 +504,6 @@ impl ControlPlane {
     }
 }
 
-/// The metadata logs no held time, because it has no long delays or histories.
 fn logged_time(metadata: &Metadata) -> LoggedTime {
     let level = metadata.formats();
     let mut applied = DatedTime {
@@ -494,7 +517,7 @@ fn logged_time(metadata: &Metadata) -> LoggedTime {
     }
     LoggedTime {
         applied,
-        held: HeldTime::default(),
+        held: metadata.held_time(),
         level,
     }
 }
@@ -505,6 +528,13 @@ fn changed_day(metadata: &Metadata, offset_ms: i64) -> Option<SetTimeOfDay> {
     let understood = metadata.formats().supports(Feature::WallClockTime);
     let changed = metadata.day_offset_ms().abs_diff(offset_ms) > DAY_TOLERANCE_MS;
     (understood && changed).then_some(SetTimeOfDay { offset_ms })
+}
+
+/// The same for a held jump or outage.
+fn changed_hold(metadata: &Metadata, reading: DayReading) -> Option<SetHeldTime> {
+    let understood = metadata.formats().supports(Feature::EffectiveTime);
+    (understood && reading.differs_from(metadata.held_time()))
+        .then_some(SetHeldTime { held: reading.held })
 }
 
 fn not_here(error: ProposeError) -> NotHere {

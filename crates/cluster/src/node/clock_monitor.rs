@@ -22,6 +22,10 @@ pub async fn monitor_clocks(view: Arc<ClusterView>) {
                 .raise(ConditionKind::TimeUncertain, describe(doubt)),
             None => view.conditions.clear(ConditionKind::TimeUncertain),
         }
+        // Each partition has a task that does the same. After a timeout, the next round tries again.
+        tokio::time::timeout(INTERVAL, view.control.log_held_time())
+            .await
+            .ok();
     }
 }
 

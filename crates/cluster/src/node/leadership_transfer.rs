@@ -17,6 +17,9 @@ use crate::metadata::cluster_view::ClusterView;
 use crate::node::Node;
 use crate::router::leader_table::CUT_OFF_AFTER;
 
+/// How long a stop waits for the entries that record a jump of the clocks. The majority may be gone already.
+const HELD_TIME_LIMIT: Duration = Duration::from_secs(1);
+
 /// How long a successor may take before another attempt.
 const SUCCESSOR_LIMIT: Duration = Duration::from_millis(500);
 
@@ -46,10 +49,25 @@ enum Outcome {
 }
 
 impl Node {
+    /// Logs a jump of the clocks that idle groups have not recorded yet. The next start would count it as an outage.
+    async fn log_held_times(&self, limit: Duration) {
+        let partitions = self.partitions();
+        let mut entries = Vec::with_capacity(partitions.len());
+        for partition in &partitions {
+            entries.push(partition.log_held_time(self.entropy()));
+        }
+        let entries = futures_util::future::join_all(entries);
+        let logged = futures_util::future::join(entries, self.control().log_held_time());
+        if tokio::time::timeout(limit, logged).await.is_err() {
+            tracing::debug!("timed out logging a jump of the clocks");
+        }
+    }
+
     /// Transfers the leadership of all groups that this node leads, until none is left or `limit` is over.
     /// Other nodes may give leadership back afterwards, so the node should stop at once.
     pub async fn transfer_leadership(&self, limit: Duration) -> TransferReport {
         let deadline = Instant::now() + limit;
+        Box::pin(self.log_held_times(HELD_TIME_LIMIT.min(limit / 2))).await;
         let view = self.view();
         let metadata = self.control().route().replica().map(|group| async move {
             let outcome = transfer_leadership(&group, view, deadline).await;

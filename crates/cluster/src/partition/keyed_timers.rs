@@ -25,7 +25,7 @@ impl PartitionHandle {
         let mut page = self
             .group
             .with_machine(|machine| machine.0.timers(queue, query));
-        page.day_ms = self.clock.dated_time().day_ms;
+        page.day_ms = self.effective_time_ms();
         Ok(Answered {
             reply: Reply::Timers(page),
             unconfirmed: None,

@@ -20,6 +20,7 @@ mod cancelled_receives;
 mod charges;
 mod expirations;
 mod handle;
+mod held_time;
 mod holders;
 mod keyed_timers;
 mod largest_groups;

@@ -8,14 +8,17 @@ use hikyaku_metadata::{
     Attributes, Feature, QueueRecord, ReplaceReplay, SetAttributes, SetAttributesError,
 };
 use hikyaku_queue::{
-    HeldTime, Name, Operation, PartitionId, QueueId, QueueOptions, ReplayOrder, ReplayState,
-    ReplayStep, Reply, STEP_MS_MAX, SubscriptionId,
+    HeldOutage, Name, Operation, PartitionId, QueueId, QueueOptions, ReplayOrder, ReplayPage,
+    ReplayState, ReplayStep, Reply, STEP_MS_MAX, SubscriptionId,
 };
 
 use crate::Delivery;
 
 /// About the most bytes of bodies in one page.
 const PAGE_BYTES: usize = 2 << 20;
+
+/// How far an effective time can be from the wall clocks, in ms.
+const EFFECTIVE_TIME_ERROR_MS: u64 = 500;
 
 /// A replay that needs steps in one partition.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -122,9 +125,9 @@ impl Delivery {
         let handle = self.node.router().partition(replay.partition);
         let handle = handle.filter(|it| it.leadership().serving)?;
         let group = handle.group();
-        let (page, held) = group.with_machine(|machine| {
+        let (page, outage) = group.with_machine(|machine| {
             let page = machine.0.replay_page(replay.source, replay.id, max);
-            (page, machine.0.held_time())
+            (page, machine.0.held_outage())
         });
         let page = page?;
         let bodies = handle
@@ -140,8 +143,8 @@ impl Delivery {
             {
                 at_ms = page.order.from_ms;
             }
-            if may_follow_start(held, at_ms, page.order.from_ms) {
-                at_ms = page.order.from_ms;
+            if latest_time_ms(&page, outage, *name, at_ms) >= page.order.from_ms {
+                at_ms = at_ms.max(page.order.from_ms);
             }
             if self.node.keys().open_unless_lost(&mut body).await.is_err() {
                 break;
@@ -202,26 +205,50 @@ impl Delivery {
     }
 }
 
-/// Whether a held outage can explain that a message is dated before the start of a replay. Messages that are published
-/// during a replay reach its subscription in no other way, so they must not be passed over.
-fn may_follow_start(held: HeldTime, at_ms: u64, from_ms: u64) -> bool {
-    // A page also has a few messages from just before the period.
-    held.has_outage && from_ms.saturating_sub(at_ms) > STEP_MS_MAX
+/// The latest time at which a message with the time of day `at_ms` may have been sent, by the clock that ordered the replay.
+fn latest_time_ms(page: &ReplayPage, outage: Option<HeldOutage>, name: Name, at_ms: u64) -> u64 {
+    // Messages that are published during a replay reach its subscription in no other way, whatever the clocks show.
+    if name > page.last_before_order {
+        return u64::MAX;
+    }
+    outage
+        .filter(|outage| name.index >= outage.first_index)
+        .map_or(at_ms, |outage| {
+            at_ms + outage.length_ms + EFFECTIVE_TIME_ERROR_MS
+        })
 }
 
 #[cfg(test)]
 mod tests {
-    use super::{HeldTime, may_follow_start};
+    use super::*;
 
     #[test]
-    fn a_replay_keeps_the_messages_that_a_held_outage_dates_before_its_start() {
-        let outage = HeldTime {
-            ahead_ms: 3_600_000,
-            step_ms: 0,
-            has_outage: true,
+    fn only_messages_of_the_hold_or_after_the_order_may_be_later_than_their_date() {
+        let name = |index| Name { index, ordinal: 0 };
+        let page = ReplayPage {
+            order: ReplayOrder {
+                id: SubscriptionId([1; 16]),
+                started_ms: 60_000,
+                from_ms: 60_000,
+                until_ms: None,
+                target: None,
+                rate: None,
+                is_cancelled: false,
+            },
+            after: name(0),
+            last_before_order: name(2),
+            names: Vec::new(),
+            stepped_times_ms: Vec::new(),
+            oldest_ms: None,
+            is_last: true,
         };
-        assert!(may_follow_start(outage, 1_000, 3_600_000));
-        assert!(!may_follow_start(outage, 3_599_000, 3_600_000));
-        assert!(!may_follow_start(HeldTime::default(), 1_000, 3_600_000));
+        let outage = HeldOutage {
+            first_index: 2,
+            length_ms: 60_000,
+        };
+        let times =
+            |outage| [1, 2, 3].map(|index| latest_time_ms(&page, outage, name(index), 1_000));
+        assert_eq!(times(Some(outage)), [1_000, 61_500, u64::MAX]);
+        assert_eq!(times(None), [1_000, 1_000, u64::MAX]);
     }
 }

@@ -91,7 +91,7 @@ impl Delivery {
         Ok(stored.filter(|stored| !stored.timer.is_tombstone()))
     }
 
-    /// The same or its tombstone, with the time of day by which it fires, in ms. One wrong clock, such as this node's, does not affect that.
+    /// The same or its tombstone, with the effective time of its partition, in ms. One wrong clock, such as this node's, does not affect that.
     pub async fn timer_with_time(
         &self,
         source: &QueueRecord,

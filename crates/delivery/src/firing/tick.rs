@@ -70,7 +70,7 @@ impl<'a> DueTick<'a> {
         }
         if source.role() == QueueRole::Bus {
             let rule = node.catalogue().rule(source.descriptor.id, name);
-            let due = rule.and_then(|rule| Self::of_rule(node, &rule, stored, tick.at_ms, now_ms));
+            let due = rule.and_then(|rule| Self::of_rule(node, &rule, stored, tick, now_ms));
             return due.ok_or(TickError::RuleChanged);
         }
         let schedule = Schedule::decode(&stored.definition).map_err(|_| TickError::Unreadable)?;
@@ -88,6 +88,16 @@ impl<'a> DueTick<'a> {
         };
         if tick.is_removal() && schedule.removed_at_ms() <= Some(now_ms) {
             return Ok(Self::silent(name, AfterTick::Delete));
+        }
+        if let Some(start_ms) = tick.corrected_start_ms(schedule.modified_ms) {
+            // Without a start date, the first tick of a rate would be at the wrong date of the schedule.
+            let first = if schedule.start_ms.is_some() || schedule.is_one_time() {
+                timetable.first(start_ms, stored.timer.last_tick_ms)
+            } else {
+                timetable.after(start_ms)
+            };
+            let next = tick_or_removal(node, &schedule, true, first);
+            return Ok(Self::silent(name, AfterTick::Reschedule { next }));
         }
         // The wall clocks were set back.
         if tick.at_ms > now_ms {
@@ -124,19 +134,21 @@ impl<'a> DueTick<'a> {
         node: &Node,
         rule: &RuleRecord,
         stored: &'a StoredTimer,
-        tick_ms: u64,
+        tick: Tick,
         now_ms: u64,
     ) -> Option<Self> {
+        let tick_ms = tick.at_ms;
         let name = &*stored.timer.key;
         let schedule = rule_timers::active_schedule(rule)
             .filter(|schedule| rule_timers::definition(schedule) == stored.definition)?;
         let tick_after = rule_timers::ticks_of(schedule);
         // The wall clocks were set back.
         if tick_ms > now_ms {
+            let start_ms = tick.corrected_start_ms(schedule.since_ms).unwrap_or(now_ms);
             return Some(Self::silent(
                 name,
                 AfterTick::Reschedule {
-                    next: tick_after(now_ms).map(Tick::at),
+                    next: tick_after(start_ms).map(Tick::at),
                 },
             ));
         }

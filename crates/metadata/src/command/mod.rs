@@ -44,10 +44,10 @@ use crate::{
     PartitionEmptied, PauseQueue, PauseQueueError, PlaceQueue, ProvisionTenant, PurgeQueue,
     PurgeQueueError, RaiseFormats, RecordKeyUse, ReplacePolicy, ReplacePolicyError, ReplicaDamaged,
     ReplicaPromoted, ReplicaRemoved, RestrictAccessKey, RestrictAccessKeyError, SetAttributes,
-    SetAttributesError, SetNodeState, SetNodeStateError, SetPlan, SetPlanError, SetReplication,
-    SetReplicationError, SetTenantState, SetTenantStateError, SetTimeOfDay, StartMove,
-    StartMoveError, StartMoveTask, StartMoveTaskError, Subscribe, TagQueue, TagQueueError,
-    TenantState, TokenError, TopicError, UntagQueue, UntagQueueError, UpdateTenant,
+    SetAttributesError, SetHeldTime, SetNodeState, SetNodeStateError, SetPlan, SetPlanError,
+    SetReplication, SetReplicationError, SetTenantState, SetTenantStateError, SetTimeOfDay,
+    StartMove, StartMoveError, StartMoveTask, StartMoveTaskError, Subscribe, TagQueue,
+    TagQueueError, TenantState, TokenError, TopicError, UntagQueue, UntagQueueError, UpdateTenant,
     UpdateTenantError, UpdateTopic, WidenSpread,
 };
 use crate::{
@@ -258,6 +258,8 @@ commands! {
     77 MergeGrant -> RecordRestored(Result<(), RestoreError>),
     /// Makes several changes of a rule if it has not changed.
     78 EditRule -> SourceChanged(Result<u64, EventError>),
+    /// Records a held jump or outage.
+    79 SetHeldTime -> TimeOfDaySet,
 }
 
 /// For callers that choose the command at run time.
@@ -327,6 +329,7 @@ impl Command {
                 | Self::RaiseFormats(_)
                 | Self::BootstrapEncrypted(_)
                 | Self::SetTimeOfDay(_)
+                | Self::SetHeldTime(_)
                 | Self::AcceptTransfers(_)
                 | Self::RecordKeyUse(_)
         )

@@ -53,6 +53,9 @@ impl ClusterState {
         if self.formats.supports(Feature::ConditionalChanges) {
             self.idempotency_keys.write(&mut writer);
         }
+        if self.formats.supports(Feature::EffectiveTime) {
+            self.held_time.write(&mut writer);
+        }
         writer
     }
 
@@ -87,6 +90,9 @@ impl ClusterState {
         state.pending = Coded::read(&mut reader)?;
         if state.formats.supports(Feature::ConditionalChanges) {
             state.idempotency_keys = Coded::read(&mut reader)?;
+        }
+        if state.formats.supports(Feature::EffectiveTime) {
+            state.held_time = Coded::read(&mut reader)?;
         }
         Ok((state, reader))
     }

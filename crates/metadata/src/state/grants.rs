@@ -117,7 +117,7 @@ impl ClusterState {
         if self.formats.supports(Feature::TagRecords) {
             let known = self.records.grants.get(&key);
             let mut version = known.map(|known| known.version.clone()).unwrap_or_default();
-            version.advance(self.cluster_id(), self.time_of_day());
+            version.advance(self.cluster_id(), self.effective_time());
             version.mark_secondary();
             self.put_grant_record(GrantRecord {
                 key,
@@ -135,7 +135,7 @@ impl ClusterState {
         let (mut version, base) = known.map_or((GrantVersion::default(), base), |known| {
             (known.version.clone(), known.base)
         });
-        version.advance(self.cluster_id(), self.time_of_day());
+        version.advance(self.cluster_id(), self.effective_time());
         self.put_grant_record(GrantRecord {
             key,
             version,

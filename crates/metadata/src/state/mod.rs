@@ -32,7 +32,7 @@ use crate::record::cluster::{ClusterRecord, ClusterSettings};
 use crate::record::grant::GrantKey;
 use crate::record::tenant_id::TenantId;
 use former_grants::FormerGrants;
-use hikyaku_queue::{Descriptor, FormatLevel, PartitionId, QueueId};
+use hikyaku_queue::{Descriptor, FormatLevel, HeldTime, PartitionId, QueueId};
 use idempotency_keys::IdempotencyKeys;
 use occupancy::Occupancy;
 use redrive::sources::Sources;
@@ -67,6 +67,7 @@ pub struct ClusterState {
     pub(crate) formats: FormatLevel,
     /// The time of day minus `now`, in ms; 0 up to the first entry that says it.
     pub(crate) day_offset_ms: i64,
+    pub(crate) held_time: HeldTime,
     pub(crate) tenants: Tenants,
     pub(crate) subscription_index: SubscriptionIndex,
     pub(crate) rule_totals: RuleTotals,
@@ -124,6 +125,7 @@ impl ClusterState {
             settings: ClusterSettings::default(),
             formats: FormatLevel::FIRST,
             day_offset_ms: 0,
+            held_time: HeldTime::default(),
             tenants: Tenants::default(),
             subscription_index: SubscriptionIndex::default(),
             rule_totals: RuleTotals::default(),
@@ -214,6 +216,17 @@ impl ClusterState {
     /// Everything else uses the group's time.
     pub(crate) fn time_of_day(&self) -> u64 {
         self.now.saturating_add_signed(self.day_offset_ms)
+    }
+
+    /// What the leader held at the last entry.
+    pub fn held_time(&self) -> HeldTime {
+        self.held_time
+    }
+
+    /// The time of day including a held outage, in ms since the epoch: for the date from which a change counts.
+    pub(crate) fn effective_time(&self) -> u64 {
+        self.time_of_day()
+            .saturating_add(self.held_time.outage_ms())
     }
 
     /// Sets the index and the time of the entry that is about to be applied.

@@ -75,11 +75,28 @@ impl ClusterState {
         }
     }
 
+    /// Moves the changes of plans and labels that wrong clocks have dated in the future to the present.
+    pub(crate) fn correct_tenant_histories(&mut self) {
+        let now_ms = self.effective_time();
+        let misdated: Vec<TenantRecord> = self
+            .tenants()
+            .filter(|record| {
+                record.plans.changes_after(now_ms) || record.label_history.changes_after(now_ms)
+            })
+            .cloned()
+            .collect();
+        for mut record in misdated {
+            record.plans.move_back_to(now_ms);
+            record.label_history.move_back_to(now_ms);
+            self.put_tenant(record);
+        }
+    }
+
     pub(crate) fn put_tenant(&mut self, mut record: TenantRecord) {
         if self.formats.supports(Feature::PlanHistory) {
             let is_billed = !record.state.is_gone();
             let plan = record.settings.plan.as_ref().filter(|_| is_billed);
-            record.plans.record(plan, self.time_of_day());
+            record.plans.record(plan, self.effective_time());
         }
         if self.formats.supports(Feature::TenantHistory) {
             let mut history = std::mem::take(&mut record.label_history);
@@ -90,7 +107,7 @@ impl ClusterState {
                 history = before.labels_over_time().into_owned();
             }
             if !history.is_empty() {
-                history.record_hourly(record.current_labels(), self.time_of_day());
+                history.record_hourly(record.current_labels(), self.effective_time());
             }
             record.label_history = history;
         }

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use hikyaku_metadata::{
     Attributes, ChangeSubscription, Command, Endpoint, FormatLevel, Grant, ReplacePolicy,
-    SubscriptionChange, TagQueue, UntagQueue, plan_revocations,
+    SetHeldTime, SubscriptionChange, TagQueue, UntagQueue, plan_revocations,
 };
-use hikyaku_queue::{QueueId, SubscriptionId};
+use hikyaku_queue::{HeldTime, QueueId, SubscriptionId};
 
 use crate::harness::{Cluster, SECOND, create};
 use crate::tenant_settings::at_level;
@@ -447,4 +447,28 @@ fn a_deleted_namesake_with_another_policy_ends_the_subscriptions_of_other_tenant
             "{owner} {has_same_policy}"
         );
     }
+}
+
+#[test]
+fn a_revocation_during_a_held_outage_ranks_after_the_lost_changes() {
+    let mut lost = with_shared_queue(FormatLevel::LATEST);
+    lost.ask(1_000 * SECOND, untag(QUEUE));
+    let held = HeldTime {
+        ahead_ms: (2_000 * SECOND).cast_signed(),
+        step_ms: 0,
+        has_outage: true,
+    };
+    let mut image = with_shared_queue(FormatLevel::LATEST);
+    image.ask(2 * SECOND, Command::SetHeldTime(SetHeldTime { held }));
+    image.ask(3 * SECOND, untag(QUEUE));
+
+    let changed_at_ms = |cluster: &Cluster| {
+        let records = copy(&cluster.metadata, FormatLevel::LATEST);
+        let key = Grant::Tags(Arc::new(cluster.record(QUEUE).clone())).key();
+        records.grants[&key].version.changed_at_ms()
+    };
+    assert_eq!(changed_at_ms(&lost), Some(1_000 * SECOND));
+    assert_eq!(changed_at_ms(&image), Some(2_003 * SECOND));
+    let reopened = hikyaku_metadata::Metadata::decode(&image.metadata.encode()).unwrap();
+    assert_eq!(reopened.held_time(), held);
 }

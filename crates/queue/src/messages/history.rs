@@ -64,6 +64,15 @@ impl History {
         last.unwrap_or(PackedName::BEFORE_ALL)
     }
 
+    /// The name of the latest message before an entry, or one below all names. It visits every earlier range.
+    pub fn last_before(&self, index: u64) -> PackedName {
+        let earlier = self
+            .names
+            .iter()
+            .take_while(|range| range.last().index() < index);
+        earlier.fold(PackedName::BEFORE_ALL, |_, range| range.last())
+    }
+
     /// Moves the stamps with a step of the time of day, so that the messages of the entries from `first_index` on keep their
     /// age. A step back must move all stamps.
     pub fn follow_step(&mut self, step_ms: i64, first_index: u64) {

@@ -6,19 +6,17 @@ use std::sync::Arc;
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
+use crate::held_time::STEP_MS_MAX;
 use crate::ids::PackedName;
 use crate::messages::live_run::{LiveRun, collect_sorted};
 use crate::shared::SharedMap;
-use crate::timer::{Tick, Timer, TimerPage, TimerQuery};
+use crate::timer::{Tick, Timer, TimerPage, TimerQuery, UNKNOWN_TICK_MS};
 
 /// Memory of a timer besides the text of its key: 64 and 24 bytes in maps that are two thirds full, and the key's allocation.
 const TIMER_BYTES: usize = (64 + 24) * 3 / 2 + 24;
 
 /// A page ends once its definitions have this many bytes, because they travel in one response.
 const PAGE_BYTES: u64 = 4 << 20;
-
-/// Stands for the next tick of a timer that had none, until the leader has computed it: the end of the year 9999.
-const UNKNOWN_TICK_MS: u64 = 253_402_214_400_000;
 
 /// See the module.
 #[derive(Debug, Default, Clone)]
@@ -129,6 +127,21 @@ impl KeyedTimers {
                 tick.due_ms = tick.due_ms.min(day_ms);
             }
             self.insert(timer);
+        }
+    }
+
+    /// Gives a [`Tick::correction`] to the timers that were put from an entry on, unless they are about to fire.
+    pub fn correct(&mut self, first_index: u64, correction: Tick) {
+        let soon_ms = correction.due_ms.saturating_add(STEP_MS_MAX);
+        for (key, packed) in self.by_key.clone().iter() {
+            let keeps_tick =
+                packed.has_next && (packed.next.at_ms <= soon_ms || packed.next.is_tombstone());
+            if packed.is_enabled && packed.version.index() >= first_index && !keeps_tick {
+                self.insert(Timer {
+                    next: Some(correction),
+                    ..packed.unpack(key)
+                });
+            }
         }
     }
 

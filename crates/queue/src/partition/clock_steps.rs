@@ -6,9 +6,10 @@
 
 use super::Partition;
 use crate::format::Feature;
-use crate::held_time::{HeldTime, STEP_MS_MAX, shortest_outage_ms};
+use crate::held_time::{HeldOutage, HeldTime, STEP_MS_MAX, shortest_outage_ms};
 use crate::ids::QueueId;
 use crate::slice::option_state::OptionState;
+use crate::timer::Tick;
 
 /// After a shorter step back, keyed timers wait for the time of their next tick, so that none fires twice. In ms.
 const TICK_WAIT_MS_MAX: u64 = 15 * 60 * 1_000;
@@ -19,7 +20,25 @@ impl Partition {
         self.held_time
     }
 
-    pub(super) fn set_held_time(&mut self, held: HeldTime) {
+    /// `None` unless the effective time is ahead of the time of day.
+    pub fn held_outage(&self) -> Option<HeldOutage> {
+        let first_index = self.resumed_at_index?;
+        let length_ms = self.held_time.outage_ms();
+        let is_held = length_ms > 0 && self.format_level().supports(Feature::EffectiveTime);
+        is_held.then_some(HeldOutage {
+            first_index,
+            length_ms,
+        })
+    }
+
+    /// `previous_day_ms` is the time of day before this entry has changed it.
+    pub(super) fn set_held_time(&mut self, held: HeldTime, previous_day_ms: u64) {
+        if let Some(outage) = self.held_outage().filter(|_| held.outage_ms() == 0) {
+            let day_ms = self.moment().day_ms;
+            let effective_ms = previous_day_ms.saturating_add(outage.length_ms);
+            let correction = Tick::correction(day_ms, effective_ms.saturating_sub(day_ms));
+            self.change_option_states(|state| state.timers.correct(outage.first_index, correction));
+        }
         let index = self.resumed_at_index.unwrap_or(self.applied.index);
         self.resumed_at_index = held.has_outage.then_some(index);
         self.held_time = held;

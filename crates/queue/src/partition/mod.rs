@@ -159,11 +159,12 @@ impl Partition {
             now: self.applied.now.max(now),
         };
         self.logged_level = self.logged_level.max(level);
+        let held = held.map(|held| (held, self.moment().day_ms));
         if let Some(offset_ms) = day_offset_ms {
             self.set_time_of_day(offset_ms, is_step);
         }
-        if let Some(held) = held {
-            self.set_held_time(held);
+        if let Some((held, previous_day_ms)) = held {
+            self.set_held_time(held, previous_day_ms);
         }
         self.garbage.clear();
         let mut budget = commands.len() * REQUESTS_FORGOTTEN_PER_COMMAND;
@@ -355,6 +356,7 @@ impl Partition {
         {
             self.garbage.push(hosted.slice.clone());
         }
+        let outage = self.held_outage();
         let (mut deadline_before, mut regrouped) = (None, Vec::new());
         match (descriptor.state, self.slices.get_mut(&queue)) {
             (QueueState::Deleted, _) => {
@@ -373,7 +375,7 @@ impl Partition {
                 {
                     regrouped.push(queue);
                 }
-                slice.put_descriptor(descriptor, now);
+                slice.put_descriptor(descriptor, now, outage);
                 slice.reset_turn(self.applied.index);
                 slice.start_ordered_task(self.applied.index);
                 self.discard_unwanted_copies(queue, is_purged);

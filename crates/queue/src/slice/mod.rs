@@ -35,6 +35,7 @@ mod turn;
 mod turn_state;
 
 use crate::descriptor::{Descriptor, QueueKind};
+use crate::held_time::HeldOutage;
 use crate::ids::{MoveTaskId, PackedName};
 use crate::messages::expiries::Expiries;
 use crate::messages::history::History;
@@ -99,7 +100,7 @@ impl Slice {
             expired: 0,
         };
         slice.update_retention_start(now);
-        slice.apply_options(now);
+        slice.apply_options(now, None);
         slice
     }
 
@@ -257,7 +258,7 @@ impl Slice {
     }
 
     /// Replaces the descriptor by a newer one. The slice must have been advanced to `now`.
-    pub fn put_descriptor(&mut self, newer: Descriptor, now: u64) {
+    pub fn put_descriptor(&mut self, newer: Descriptor, now: u64, outage: Option<HeldOutage>) {
         let purged = newer.purge_epoch > self.descriptor.purge_epoch;
         self.clear_usage();
         let mut leases = Vec::new();
@@ -301,7 +302,7 @@ impl Slice {
                 fifo.set_scope(dedup_scope);
             }
         }
-        self.apply_options(now);
+        self.apply_options(now, outage);
         self.keep_leases(leases);
     }
 
@@ -316,7 +317,7 @@ impl Slice {
     }
 
     /// Follows the options and the replay orders of the descriptor.
-    fn apply_options(&mut self, now: u64) {
+    fn apply_options(&mut self, now: u64, outage: Option<HeldOutage>) {
         let options = QueueOptions::of(&self.descriptor.extensions);
         let is_exact = self.descriptor.has_exact_limits() && options.limits.is_any();
         if options.on_expiry.is_none() {
@@ -340,7 +341,7 @@ impl Slice {
         for order in ReplayOrder::all_in(&self.descriptor.extensions) {
             let known = before.remove(&order.id);
             let known = known.filter(|it| it.order.started_ms == order.started_ms);
-            let mut replay = known.unwrap_or_else(|| Replay::start(order, &state.history));
+            let mut replay = known.unwrap_or_else(|| Replay::start(order, &state.history, outage));
             replay.order = order;
             if order.is_cancelled {
                 replay.stop(ReplayState::Cancelled);

@@ -5,6 +5,7 @@
 //! Later publishes are held, and are appended after its last step. So it ends however fast messages are published.
 
 use crate::coded::fields;
+use crate::held_time::HeldOutage;
 use crate::ids::PackedName;
 use crate::messages::history::History;
 use crate::replay::{ReplayItem, ReplayOrder, ReplayPage, ReplayState};
@@ -32,8 +33,14 @@ pub(crate) struct Replay {
 }
 
 impl Replay {
-    pub fn start(order: ReplayOrder, history: &History) -> Self {
-        let span = history.span(order.from_ms, order.until_ms.unwrap_or(u64::MAX));
+    pub fn start(order: ReplayOrder, history: &History, outage: Option<HeldOutage>) -> Self {
+        let mut span = history.span(order.from_ms, order.until_ms.unwrap_or(u64::MAX));
+        if let Some(outage) = outage {
+            // The stamps of the messages that were sent during the hold do not include the outage yet.
+            let held = history.span(order.from_ms.saturating_sub(outage.length_ms), u64::MAX);
+            let before_hold = history.last_before(outage.first_index);
+            span.after = span.after.min(held.after.max(before_hold));
+        }
         let is_empty = span.after >= span.through;
         Self {
             order,
@@ -112,6 +119,7 @@ impl Replay {
                 .stamps_after(self.cursor)
                 .take(if has_stepped { max } else { 0 })
                 .collect(),
+            last_before_order: self.last_before_order.name(),
             oldest_ms: history.oldest(),
             names: ahead.by_ref().take(max).map(PackedName::name).collect(),
             is_last: ahead.next().is_none(),

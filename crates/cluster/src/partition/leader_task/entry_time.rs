@@ -51,7 +51,7 @@ impl LeaderTask {
         let raises = level > logged && level.supports(Feature::PartitionLevel);
         let is_step = known_ms.abs_diff(wanted_ms) > STEP_MS_MAX && self.clock.has_stepped();
         let entry_level = level.max(logged);
-        let sets_held = differs(held, day.held) && entry_level.supports(Feature::HeldOutages);
+        let sets_held = day.differs_from(held) && entry_level.supports(Feature::HeldOutages);
         EntryTime {
             now_ms,
             day_offset_ms: if is_far { wanted_ms } else { known_ms },
@@ -73,13 +73,14 @@ impl LeaderTask {
         next.sets_held.is_some() || (has_jumped && logged.level.supports(Feature::ClockSteps))
     }
 
-    /// Whether a partition that is in use has yet to log that outages are held. After a restart, its leader may serve
+    /// Whether a partition that is in use has yet to log how outages are held. After a restart, its leader may serve
     /// before the catalogue knows the format level.
     pub(super) fn has_unlogged_level(&self) -> bool {
         let logged = self.logged().level;
+        let is_missing =
+            |feature| !logged.supports(feature) && self.view.catalogue.formats().supports(feature);
         logged.supports(Feature::WallClockTime)
-            && !logged.supports(Feature::HeldOutages)
-            && self.view.catalogue.formats().supports(Feature::HeldOutages)
+            && (is_missing(Feature::HeldOutages) || is_missing(Feature::EffectiveTime))
     }
 
     fn logged(&self) -> Logged {
@@ -89,11 +90,4 @@ impl LeaderTask {
             held: machine.0.held_time(),
         })
     }
-}
-
-/// Whether two held times differ by more than readings of the same clocks do.
-fn differs(logged: HeldTime, current: HeldTime) -> bool {
-    logged.has_outage != current.has_outage
-        || logged.ahead_ms.abs_diff(current.ahead_ms) > DAY_TOLERANCE_MS
-        || logged.step_ms.abs_diff(current.step_ms) > DAY_TOLERANCE_MS
 }

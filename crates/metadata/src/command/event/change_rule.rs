@@ -92,7 +92,7 @@ fn apply_changes(
         }
         (None, _) => return Err(EventError::NoSuchRule),
     };
-    let since_ms = state.time_of_day();
+    let since_ms = state.effective_time();
     for change in changes {
         match change {
             RuleChange::Put {

@@ -18,7 +18,7 @@ impl RestoreRule {
         let mut rule = self.record;
         rule.tenant = state.bus(rule.key.bus).ok_or(RestoreError::Gone)?.tenant;
         if let Some(schedule) = &mut rule.schedule {
-            schedule.since_ms = state.time_of_day();
+            schedule.since_ms = state.effective_time();
         }
         if state.rule(&rule.key).is_none() {
             state.put_rule(rule);

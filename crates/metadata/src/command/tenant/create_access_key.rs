@@ -106,7 +106,7 @@ impl CreateAccessKey {
             sealed: self.sealed,
             state: AccessKeyState::Active,
             description: self.description,
-            created_at_ms: state.time_of_day(),
+            created_at_ms: state.effective_time(),
             restrictions,
             last_used_at_ms: None,
         };

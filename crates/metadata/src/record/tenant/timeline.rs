@@ -90,6 +90,19 @@ impl<T> Timeline<T> {
         }
     }
 
+    pub(crate) fn changes_after(&self, at_ms: u64) -> bool {
+        self.changes
+            .last_key_value()
+            .is_some_and(|(last_ms, _)| *last_ms > at_ms)
+    }
+
+    /// Replaces the changes from `now_ms` on with one change at that time, to the latest value.
+    pub(crate) fn move_back_to(&mut self, now_ms: u64) {
+        if let Some((_, value)) = self.changes.split_off(&now_ms).pop_last() {
+            self.changes.insert(now_ms, value);
+        }
+    }
+
     /// Adds the changes of a backup that precede all of its own.
     pub(crate) fn prepend(&mut self, mut saved: Self) {
         if let Some(first_ms) = self.changes.keys().next() {
