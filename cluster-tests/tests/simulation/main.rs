@@ -175,6 +175,12 @@ const CASES: &[Case] = cases! {
         scenarios::damaged_logs::two_logs_and_a_write_that_no_node_remembers;
     "long::scenario_damage_to_all_logs_is_recovered_with_one_command" =>
         |seed| scenarios::damaged_logs::all_logs(seed, 3, 3);
+    "long::scenario_damage_to_an_entry_of_two_logs_loses_no_later_entry" =>
+        scenarios::damaged_logs::entries_behind_a_corrupted_one;
+    "long::scenario_damage_to_another_entry_in_each_log_loses_nothing" =>
+        scenarios::damaged_logs::another_entry_in_each_log;
+    "long::scenario_damage_to_an_entry_of_the_only_log_loses_no_other_entry" =>
+        scenarios::damaged_logs::one_entry_on_the_only_node;
     "long::scenario_damage_to_all_logs_loses_no_body_that_one_of_them_has" =>
         scenarios::damaged_logs::bodies_on_one_node;
     "long::scenario_damage_to_unreplicated_logs_is_recovered_with_one_command" =>

@@ -106,6 +106,70 @@ pub fn two_logs_and_a_write_that_no_node_remembers(seed: u64) -> Outcome {
     cluster.finish()
 }
 
+/// Two logs have a corrupted entry. The third log has that entry, and lacks the last ten messages.
+pub fn entries_behind_a_corrupted_one(seed: u64) -> Outcome {
+    let mut cluster = idle_cluster(seed, ONE_SEGMENT);
+    let images = [2, 3].map(|node| cluster.machine(node).disk().image());
+    cluster.fill(2, BACKLOG, (20, 1), 0);
+    cluster.run_for(SETTLE);
+    cluster.kill(1);
+    cluster.fill(2, BACKLOG, (10, 1), 0);
+    cluster.run_for(SETTLE);
+    for (node, image) in (2..).zip(&images) {
+        cluster.kill(node);
+        corrupt_send(&cluster.machine(node).disk(), image, 15);
+    }
+    for node in 1..=3 {
+        cluster.start(node);
+    }
+    recover_as_advised(&mut cluster);
+    cluster.drain(1, BACKLOG);
+    cluster.finish()
+}
+
+/// Each log has a corrupted entry that the other two logs have.
+pub fn another_entry_in_each_log(seed: u64) -> Outcome {
+    let mut cluster = idle_cluster(seed, ONE_SEGMENT);
+    let images = [1, 2, 3].map(|node| cluster.machine(node).disk().image());
+    cluster.fill(1, BACKLOG, (30, 1), 0);
+    cluster.run_for(SETTLE);
+    for (node, image) in (1..).zip(&images) {
+        cluster.kill(node);
+        corrupt_send(&cluster.machine(node).disk(), image, 8 * node as usize);
+    }
+    for node in 1..=3 {
+        cluster.start(node);
+    }
+    recover_as_advised(&mut cluster);
+    cluster.drain(1, BACKLOG);
+    cluster.finish()
+}
+
+/// The only log has a corrupted entry, which costs one message.
+pub fn one_entry_on_the_only_node(seed: u64) -> Outcome {
+    let topology = Topology {
+        founders: 1,
+        replication: 1,
+        ..ONE_SEGMENT
+    };
+    let mut cluster = idle_cluster(seed, topology);
+    let image = cluster.machine(1).disk().image();
+    cluster.fill(1, BACKLOG, (15, 1), 0);
+    // The cluster's ledger does not expect this message.
+    let ledger = Tenants::default();
+    cluster.call(1, async move |node, _| {
+        ledger.send(&node, BACKLOG, 1, 0).await
+    });
+    cluster.fill(1, BACKLOG, (14, 1), 0);
+    cluster.run_for(SETTLE);
+    cluster.kill(1);
+    corrupt_send(&cluster.machine(1).disk(), &image, 15);
+    cluster.start(1);
+    recover_as_advised(&mut cluster);
+    cluster.drain(1, BACKLOG);
+    cluster.finish()
+}
+
 /// Every log loses its last write. The status names the command that brings back all earlier messages.
 pub fn all_logs(seed: u64, founders: u64, replication: u8) -> Outcome {
     let topology = Topology {
@@ -230,11 +294,27 @@ fn lose_last_send(cluster: &mut Driver, victims: &[u64], ledger: Tenants) {
         cluster.kill(*node);
         let disk = cluster.machine(*node).disk();
         lose_writes(&disk, &image, Loss::Zeroed);
-        // With a later checkpoint, the message would remain as one with a corrupted body.
-        for path in disk.files() {
-            if path.ends_with(".ckpt") && image.content(&path).is_none() {
-                disk.remove(&path).expect("the disk works");
-            }
+        remove_later_checkpoints(&disk, &image);
+    }
+}
+
+/// Flips a bit in the command that sent one of 30 messages. Messages count from 0.
+fn corrupt_send(disk: &SimDisk, before: &SimDisk, message: usize) {
+    let path = newest_segment(disk).expect("there is a log");
+    let content = disk.content(&path).expect("the segment exists");
+    let label = b"/backlog/";
+    let mut bodies = (0..content.len()).filter(|offset| content[*offset..].starts_with(label));
+    // The label also occurs before the first message.
+    let body = bodies.nth_back(29 - message).expect("it is stored");
+    disk.flip_bit(&path, body as u64 - 30, 0);
+    remove_later_checkpoints(disk, before);
+}
+
+/// A later checkpoint would keep the effect of a lost entry.
+fn remove_later_checkpoints(disk: &SimDisk, before: &SimDisk) {
+    for path in disk.files() {
+        if path.ends_with(".ckpt") && before.content(&path).is_none() {
+            disk.remove(&path).expect("the disk works");
         }
     }
 }

@@ -234,6 +234,27 @@ async fn a_recovery_fetches_a_body_that_only_other_failed_replicas_have() {
     assert_eq!(log.read_body(entry, 0).ok(), Some(body(10)));
 }
 
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_recovery_fetches_a_corrupted_body_that_nothing_has_read() {
+    let setup = setup();
+    let disks = disks();
+    let (members, indexes) = filled(&setup, &disks).await;
+    for member in &members {
+        member.log.group(GroupId(1)).give_up("injected");
+        member.node.close_group(1).await;
+    }
+    flip(&disks[0], &body(10), 100);
+    let intact = members[1].log.group(GroupId(1));
+    let entries = intact.read_entries(indexes[10]..indexes[11], usize::MAX);
+    let entry = entries.expect("it is intact there")[0].id;
+
+    let node = &members[0].node;
+    let replica = node.replicas()[&1].expect("claimed");
+    node.continue_alone(1, replica, 0).await.expect("recovered");
+    let log = members[0].log.group(GroupId(1));
+    assert_eq!(log.read_body(entry, 0).ok(), Some(body(10)));
+}
+
 /// Each node that is asked finds its own damage, and asks the others.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn nodes_that_all_lack_a_body_do_not_ask_each_other_without_a_pause() {
