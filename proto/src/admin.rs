@@ -602,6 +602,9 @@ pub struct RecoveredGroup {
     /// the last log index of that replica
     #[prost(uint64, tag = "3")]
     pub last_index: u64,
+    /// the log entries that are known to be lost; absent in a plan
+    #[prost(uint64, optional, tag = "4")]
+    pub lost_entries: ::core::option::Option<u64>,
     /// only for the metadata group
     #[prost(message, optional, tag = "20")]
     pub rollback: ::core::option::Option<Rollback>,

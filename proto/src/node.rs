@@ -4061,7 +4061,7 @@ pub struct Survivor {
     pub known_term: u64,
 }
 /// Makes a replica the only voter of its group, without asking the others.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContinueAloneRequest {
     #[prost(uint64, tag = "1")]
     pub group: u64,
@@ -4070,12 +4070,67 @@ pub struct ContinueAloneRequest {
     /// the next term of the group is higher
     #[prost(uint64, tag = "3")]
     pub above_term: u64,
+    /// all nodes with a replica that are not lost; empty before 0.22.0
+    #[prost(uint64, repeated, tag = "4")]
+    pub nodes: ::prost::alloc::vec::Vec<u64>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ContinueAloneResponse {
     /// why it was not done; empty: it was
     #[prost(string, tag = "1")]
     pub refused: ::prost::alloc::string::String,
+    /// absent before 0.22.0
+    #[prost(message, optional, tag = "2")]
+    pub log: ::core::option::Option<RecoveredLog>,
+}
+/// What a forced recovery has kept of a log.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct RecoveredLog {
+    /// the last entry that was applied
+    #[prost(uint64, tag = "1")]
+    pub last_index: u64,
+    /// the entries that were not applied, up to the last one that a replica lists
+    #[prost(uint64, tag = "2")]
+    pub lost_entries: u64,
+}
+/// Lists or reads the entries of a replica, including those behind a corrupted one.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct IntactEntriesRequest {
+    #[prost(uint64, tag = "1")]
+    pub group: u64,
+    /// lists the entries above this index
+    #[prost(uint64, optional, tag = "2")]
+    pub list_after: ::core::option::Option<u64>,
+    #[prost(message, repeated, tag = "3")]
+    pub wanted: ::prost::alloc::vec::Vec<LogId>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct IntactEntriesResponse {
+    /// the volume has a replica of the group
+    #[prost(bool, tag = "1")]
+    pub hosted: bool,
+    /// ascending
+    #[prost(message, repeated, tag = "2")]
+    pub runs: ::prost::alloc::vec::Vec<EntryRun>,
+    /// a corrupted body is empty
+    #[prost(message, repeated, tag = "3")]
+    pub entries: ::prost::alloc::vec::Vec<Entry>,
+    /// how many of the wanted entries this response covers
+    #[prost(uint32, tag = "4")]
+    pub examined: u32,
+    /// the indexes at which the disk returned a read error
+    #[prost(uint64, repeated, tag = "5")]
+    pub unread: ::prost::alloc::vec::Vec<u64>,
+}
+/// Consecutive entries of one term.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EntryRun {
+    #[prost(uint64, tag = "1")]
+    pub term: u64,
+    #[prost(uint64, tag = "2")]
+    pub first_index: u64,
+    #[prost(uint64, tag = "3")]
+    pub last_index: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct ProbeRequest {
@@ -4335,7 +4390,7 @@ pub mod peer_client {
                 .insert(GrpcMethod::new("hikyaku.node.v1.Peer", "Progress"));
             self.inner.unary(req, path, codec).await
         }
-        /// Both for recovery by an operator. Unknown to nodes of earlier releases.
+        /// These are for recovery by an operator. Unknown to nodes of earlier releases.
         pub async fn survivors(
             &mut self,
             request: impl tonic::IntoRequest<super::SurvivorsRequest>,
@@ -4382,6 +4437,30 @@ pub mod peer_client {
             let mut req = request.into_request();
             req.extensions_mut()
                 .insert(GrpcMethod::new("hikyaku.node.v1.Peer", "ContinueAlone"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn intact_entries(
+            &mut self,
+            request: impl tonic::IntoRequest<super::IntactEntriesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::IntactEntriesResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Peer/IntactEntries",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.node.v1.Peer", "IntactEntries"));
             self.inner.unary(req, path, codec).await
         }
     }
@@ -4456,7 +4535,7 @@ pub mod peer_server {
             tonic::Response<super::ProgressResponse>,
             tonic::Status,
         >;
-        /// Both for recovery by an operator. Unknown to nodes of earlier releases.
+        /// These are for recovery by an operator. Unknown to nodes of earlier releases.
         async fn survivors(
             &self,
             request: tonic::Request<super::SurvivorsRequest>,
@@ -4469,6 +4548,13 @@ pub mod peer_server {
             request: tonic::Request<super::ContinueAloneRequest>,
         ) -> std::result::Result<
             tonic::Response<super::ContinueAloneResponse>,
+            tonic::Status,
+        >;
+        async fn intact_entries(
+            &self,
+            request: tonic::Request<super::IntactEntriesRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::IntactEntriesResponse>,
             tonic::Status,
         >;
     }
@@ -4887,6 +4973,51 @@ pub mod peer_server {
                     let inner = self.inner.clone();
                     let fut = async move {
                         let method = ContinueAloneSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.node.v1.Peer/IntactEntries" => {
+                    #[allow(non_camel_case_types)]
+                    struct IntactEntriesSvc<T: Peer>(pub Arc<T>);
+                    impl<
+                        T: Peer,
+                    > tonic::server::UnaryService<super::IntactEntriesRequest>
+                    for IntactEntriesSvc<T> {
+                        type Response = super::IntactEntriesResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::IntactEntriesRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Peer>::intact_entries(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = IntactEntriesSvc(inner);
                         let codec = tonic_prost::ProstCodec::default();
                         let mut grpc = tonic::server::Grpc::new(codec)
                             .apply_compression_config(

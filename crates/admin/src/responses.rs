@@ -117,6 +117,7 @@ pub fn recovered(recovered: RecoveredGroup) -> wire::RecoveredGroup {
         partition: partition(recovered.group),
         node: recovered.from.map(|(node, _)| node),
         last_index: recovered.from.map_or(0, |(_, last)| last),
+        lost_entries: recovered.lost_entries,
         rollback: recovered.rollback.map(rollback),
     }
 }

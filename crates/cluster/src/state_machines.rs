@@ -77,9 +77,16 @@ impl Machine for PartitionMachine {
     fn begin_incarnation(&mut self) {
         self.0.begin_incarnation();
     }
+
+    fn skip_lost_entries(&mut self) -> bool {
+        self.0.skip_lost_entries();
+        true
+    }
 }
 
 /// The state machine of the metadata. Its entries have no bodies: everything is state.
+///
+/// It skips no lost entries: a later grant could rely on a lost revocation, or reach the namesake of a lost record.
 pub struct MetadataMachine(pub Metadata);
 
 impl Machine for MetadataMachine {

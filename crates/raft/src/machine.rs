@@ -35,6 +35,12 @@ pub trait Machine: Send + 'static {
     /// Called on the replica that a forced recovery continues from, before the checkpoint that all other replicas
     /// start from. The machine moves its counters past those that lost entries may have used.
     fn begin_incarnation(&mut self) {}
+
+    /// Called on the same replica before an entry whose predecessor is lost. Returns whether the machine can apply such
+    /// entries. If not, the recovery drops them.
+    fn skip_lost_entries(&mut self) -> bool {
+        false
+    }
 }
 
 /// Returns [`Machine::live_runs`] and [`Machine::encode`] of a captured state.

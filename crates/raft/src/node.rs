@@ -389,8 +389,19 @@ impl RaftNode {
         recovery::survivors(&self.directory, &self.remembered, &self.log).map(recovery::from_wire)
     }
 
-    /// Makes a replica on this node the only voter of its group, in a term above `above_term`, without asking
-    /// the others. They must never take part in the group again.
+    /// Makes a replica on this node the only voter of its group, with all that is intact on the order's nodes. Their
+    /// replicas must never take part in the group again.
+    ///
+    /// # Errors
+    /// Why it was not done.
+    pub async fn recover_replica(
+        &self,
+        order: wire::ContinueAloneRequest,
+    ) -> Result<Option<wire::RecoveredLog>, String> {
+        recovery::outcome(recovery::continue_alone(&self.directory, order).await)
+    }
+
+    /// Like [`Self::recover_replica`], with the nodes that respond.
     ///
     /// # Errors
     /// Why it was not done.
@@ -404,8 +415,10 @@ impl RaftNode {
             group,
             replica,
             above_term,
+            nodes: Vec::new(),
         };
-        recovery::outcome(recovery::continue_alone(&self.directory, request).await)
+        self.recover_replica(request).await?;
+        Ok(())
     }
 
     /// Stops the local replica of a group that a forced recovery has left out. It is then among the

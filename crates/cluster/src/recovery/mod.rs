@@ -20,6 +20,7 @@ use hikyaku_metadata::{
     Replicas, Reply, Role, SetNodeState, SetNodeStateError, StartMoveError, TypedCommand,
     next_recovery_step,
 };
+use hikyaku_proto::node::{ContinueAloneRequest, RecoveredLog};
 use hikyaku_raft::PeerError;
 use tokio::time::Instant;
 
@@ -66,6 +67,17 @@ pub struct RecoveredGroup {
     pub from: Option<(u64, u64)>,
     /// What the recovery may undo; only for the metadata.
     pub rollback: Option<Rollback>,
+    /// How many log entries are known to be lost. `None` in a plan, and if unknown.
+    pub lost_entries: Option<u64>,
+}
+
+impl RecoveredGroup {
+    fn record(&mut self, log: Option<RecoveredLog>) {
+        if let (Some((_, last_index)), Some(log)) = (&mut self.from, log) {
+            *last_index = log.last_index;
+            self.lost_entries = Some(log.lost_entries);
+        }
+    }
 }
 
 /// Why nothing was recovered, or not all. The order may be given again.
@@ -75,7 +87,9 @@ pub enum RecoveryError {
     #[error("this node has no cluster metadata yet")]
     Unfounded,
     /// This node still opens its replicas.
-    #[error("this node is still opening its replicas")]
+    #[error(
+        "this node is still opening its replicas; if that persists, stop it and name it with `--lost` on another node"
+    )]
     Opening,
     /// A lost node is no member.
     #[error("there is no node {0:016x}")]
@@ -85,7 +99,7 @@ pub enum RecoveryError {
     NotLost(u64),
     /// A node that may have the most complete copy of a group does not say what it has.
     #[error(
-        "{0}; that node may hold the most complete replica of a group: start it with this release, or declare it lost"
+        "{0}; that node may hold the most complete replica of a group: start it with this release, or declare it lost with `--lost`"
     )]
     Silent(PeerError),
     /// All replicas of the metadata are gone.
@@ -154,10 +168,10 @@ impl Node {
                 }
                 // Such a replica could not be told to step aside, and might later elect a second leader.
                 Outlook::Stuck(_)
-                    if group == GroupKey::Metadata && copies.iter().any(Copy::fails_to_open) =>
+                    if group == GroupKey::Metadata
+                        && let Some(copy) = copies.iter().find(|copy| copy.fails_to_open()) =>
                 {
-                    let reason =
-                        "a replica fails to open; repair its node, or declare it lost".to_owned();
+                    let reason = blocked_by(copy.node, "its replica fails to open");
                     return Err(RecoveryError::Replica { group, reason });
                 }
                 Outlook::Stuck(copy) => stuck.push((group, Some(copy.clone()))),
@@ -175,6 +189,7 @@ impl Node {
                 (copy.node, last)
             }),
             rollback: None,
+            lost_entries: None,
         });
         let mut recovered: Vec<RecoveredGroup> = recovered.collect();
         if let Some((GroupKey::Metadata, Some(copy))) = stuck.first() {
@@ -186,8 +201,10 @@ impl Node {
         }
         // Nothing else can be changed before the metadata have a leader.
         if let Some((GroupKey::Metadata, Some(copy))) = stuck.first() {
-            self.continue_alone(GroupKey::Metadata, copy, &copies)
+            let log = self
+                .continue_alone(GroupKey::Metadata, copy, &copies)
                 .await?;
+            recovered[0].record(log);
             self.leave_metadata_to(copy, &copies[&GroupKey::Metadata]);
         } else if let Some((GroupKey::Metadata, copy)) = alone.first() {
             self.leave_metadata_to(copy, &copies[&GroupKey::Metadata]);
@@ -226,17 +243,21 @@ impl Node {
             let finished = self.finish(group, copy, &copies[&group], lost).await;
             outcome = outcome.and(finished.inspect_err(log));
         }
-        let work = stuck.into_iter().zip(places);
-        let work = work.map(|((group, copy), place)| async move {
+        let work = stuck.into_iter().zip(places).enumerate();
+        let work = work.map(|(position, ((group, copy), place))| async move {
+            let mut kept = None;
             match copy.or_else(|| failed_copy(group).cloned()) {
                 Some(_) if group == GroupKey::Metadata => {}
-                Some(copy) => self.continue_alone(group, &copy, copies).await?,
+                Some(copy) => kept = self.continue_alone(group, &copy, copies).await?,
                 None => self.start_empty(group, place).await?,
             }
-            self.keep_only(group, place).await
+            self.keep_only(group, place)
+                .await
+                .map(|()| (position, kept))
         });
         let mut work = futures_util::stream::iter(work).buffer_unordered(GROUPS_AT_ONCE);
         while let Some(done) = work.next().await {
+            let done = done.map(|(position, kept)| recovered[position].record(kept));
             outcome = outcome.and(done.inspect_err(log));
         }
         outcome?;
@@ -311,30 +332,30 @@ impl Node {
         group: GroupKey,
         copy: &Copy,
         copies: &BTreeMap<GroupKey, Vec<Copy>>,
-    ) -> Result<(), RecoveryError> {
-        let copies = copies.get(&group).into_iter().flatten();
-        let above_term = copies.map(|it| it.replica.known_term).max().unwrap_or(0);
-        let (number, replica) = (group_number(group), copy.replica.replica);
-        self.make_only_voter(number, (replica, copy.node), above_term)
+    ) -> Result<Option<RecoveredLog>, RecoveryError> {
+        let copies = &copies[&group];
+        let known_term = copies.iter().map(|copy| copy.replica.known_term).max();
+        let order = ContinueAloneRequest {
+            group: group_number(group),
+            replica: copy.replica.replica,
+            above_term: known_term.unwrap_or(0),
+            nodes: copies.iter().map(|copy| copy.node).collect(),
+        };
+        self.make_only_voter(copy.node, order)
             .await
             .map_err(|reason| RecoveryError::Replica { group, reason })
     }
 
     async fn make_only_voter(
         &self,
-        group: u64,
-        (replica, node): (u64, u64),
-        above_term: u64,
-    ) -> Result<(), String> {
-        match self.raft() {
-            Some(raft) if node == self.id() => {
-                raft.continue_alone(group, replica, above_term).await
-            }
-            Some(_) | None => {
-                let peers = &self.view().peers;
-                peers.continue_alone(node, group, replica, above_term).await
-            }
-        }
+        node: u64,
+        order: ContinueAloneRequest,
+    ) -> Result<Option<RecoveredLog>, String> {
+        let recovered = match self.raft() {
+            Some(raft) if node == self.id() => raft.recover_replica(order).await,
+            Some(_) | None => self.view().peers.recover_replica(node, order).await,
+        };
+        recovered.map_err(|reason| blocked_by(node, &reason))
     }
 
     /// Gives up the local replica of the metadata if it is left out. While that replica is open, this node expects the
@@ -461,10 +482,15 @@ impl Node {
         (replica, node): (ReplicaId, u64),
     ) -> Result<(), RecoveryError> {
         tracing::warn!(%group, "no replica survives; recreating the group empty");
-        let number = group_number(group);
+        let order = ContinueAloneRequest {
+            group: group_number(group),
+            replica: replica.0,
+            above_term: 0,
+            nodes: vec![node],
+        };
         let deadline = Instant::now() + SETTLE_LIMIT;
         // The node opens the replica when it hears of it.
-        while let Err(reason) = self.make_only_voter(number, (replica.0, node), 0).await {
+        while let Err(reason) = self.make_only_voter(node, order.clone()).await {
             if Instant::now() >= deadline {
                 return Err(RecoveryError::Replica { group, reason });
             }
@@ -531,4 +557,14 @@ impl Node {
         let reply = self.control().execute(command).await;
         reply.map_err(|_| RecoveryError::Metadata)
     }
+}
+
+/// Adds the node and the remedy to a reason that does not have them yet.
+fn blocked_by(node: u64, reason: &str) -> String {
+    if reason.contains("--lost") {
+        return reason.to_owned();
+    }
+    format!(
+        "node {node:016x}: {reason}; if that persists, repair the node, or stop it and add `--lost {node:016x}`"
+    )
 }

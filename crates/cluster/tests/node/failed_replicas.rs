@@ -127,6 +127,7 @@ async fn an_entry_that_always_panics_is_named_and_stops_only_its_partition() {
 
     let recovered = node.recover(&order(&[])).await.expect("recovered");
     assert_eq!(recovered[0].from, Some((node.id(), index - 1)));
+    assert!(recovered[0].lost_entries >= Some(1), "{recovered:?}");
     send(&node, &broken, vec![message(2)]).await;
     assert_eq!(drain(&node, &broken).await, [1, 2]);
     wait_until_repaired(&[node]).await;

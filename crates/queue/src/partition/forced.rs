@@ -15,7 +15,7 @@ use crate::ids::{Name, PackedName, PartitionId, QueueId};
 use crate::slice::dead_lettering::MOVES_MAX;
 
 /// No entry has the index 0.
-const NO_MESSAGE: Name = Name {
+pub(super) const NO_MESSAGE: Name = Name {
     index: 0,
     ordinal: 0,
 };

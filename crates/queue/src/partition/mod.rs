@@ -18,6 +18,7 @@ mod emit;
 mod forced;
 mod housekeeping;
 mod keyed_timers;
+mod lost_entries;
 mod lost_handles;
 mod queries;
 mod redrive;
@@ -108,6 +109,8 @@ pub struct Partition {
     outboxes: Outboxes,
     /// See [`Partition::take_garbage`].
     garbage: Vec<Shared<Slice>>,
+    /// The number of bodies in each entry since [`Partition::skip_lost_entries`], by index. It is not in checkpoints.
+    bodies_since_loss: Option<BTreeMap<u64, u32>>,
 }
 
 impl Partition {
@@ -132,6 +135,7 @@ impl Partition {
             expired: Vec::new(),
             outboxes: Outboxes::default(),
             garbage: Vec::new(),
+            bodies_since_loss: None,
         }
     }
 
@@ -147,7 +151,7 @@ impl Partition {
             is_step,
             held,
             level,
-            commands,
+            mut commands,
         } = read_head(head)?;
         assert!(
             index > self.applied.index,
@@ -171,6 +175,9 @@ impl Partition {
         self.requests.forget_expired(self.applied.now, &mut budget);
         let bodies: usize = commands.iter().map(Command::message_count).sum();
         self.transfers = Transfers::after_bodies(bodies as u32);
+        if self.bodies_since_loss.is_some() {
+            self.adapt_to_lost_entries(&mut commands, bodies as u32);
+        }
         let mut ordinal = 0;
         let mut outcomes = Vec::with_capacity(commands.len());
         for command in commands {

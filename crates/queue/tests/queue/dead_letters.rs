@@ -233,3 +233,27 @@ fn the_age_counts_from_the_move_and_leaves_out_what_is_received_again_and_again(
         assert_eq!(oldest(&queue, DEAD, moved + HOUR), Some(moved), "{kind:?}");
     }
 }
+
+#[test]
+fn behind_lost_entries_a_message_is_removed_only_by_the_name_of_its_send() {
+    let (mut queue, dead) = source(QueueKind::Standard, 1);
+    queue.partition.skip_lost_entries();
+    // A lost entry had this version of the descriptor.
+    queue.descriptor.version += 1;
+    queue.send(SECOND, &["m1", "m2"]);
+    let remove = |name| Operation::Remove {
+        messages: vec![hikyaku_queue::ChosenMessage {
+            name,
+            message_group: None,
+        }],
+    };
+    let sent = queue.receive_with(2 * SECOND, 2, Some(0), None).remove(0);
+    queue.apply(3 * SECOND, remove(sent.name));
+    assert!(queue.receive(4 * SECOND, 2).is_empty());
+
+    queue.descriptor = dead;
+    let moved = queue.receive_with(5 * SECOND, 2, Some(0), None);
+    assert_eq!(moved.len(), 1);
+    queue.apply(6 * SECOND, remove(moved[0].name));
+    assert_eq!(queue.receive(7 * SECOND, 2).len(), 1);
+}

@@ -191,6 +191,8 @@ pub trait AnyMachine: Send + Sync + 'static {
     fn leader_of(&self, index: u64) -> Option<LeaderId>;
     /// See [`Machine::begin_incarnation`].
     fn begin_incarnation(&self);
+    /// See [`Machine::skip_lost_entries`].
+    fn skip_lost_entries(&self) -> bool;
     /// The recent terms of the applied entries. Apply waits while the guard is held.
     fn history(&self) -> MutexGuard<'_, History>;
 }
@@ -323,6 +325,10 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
 
     fn begin_incarnation(&self) {
         self.lock().machine.begin_incarnation();
+    }
+
+    fn skip_lost_entries(&self) -> bool {
+        self.lock().machine.skip_lost_entries()
     }
 
     fn history(&self) -> MutexGuard<'_, History> {

@@ -14,9 +14,9 @@ use hikyaku_tasks::Mutex;
 
 use crate::blocking::on_disk;
 use crate::consensus::codec;
-use crate::consensus::state_machine::AnyMachine;
+use crate::consensus::state_machine::{AnyMachine, AppliedPoint};
 use crate::group::fetch::BodyFetcher;
-use crate::group::only_voter::{PANICS_MAX, Salvage, StoppedReplica};
+use crate::group::only_voter::{PANICS_MAX, StoppedReplica, Takeover};
 use crate::old_copy::progress::Progress;
 
 /// The failures of this node's replicas, by group.
@@ -129,15 +129,24 @@ impl Failures {
 }
 
 impl FailedReplica {
+    /// How far the replica has applied its log.
+    pub async fn applied(&self) -> AppliedPoint {
+        let applied = self.stopped.lock().await.machine.applied();
+        *applied.borrow()
+    }
+
     /// Makes the replica the only voter of its group, with all that it can apply. Its owner then opens it again.
-    pub async fn continue_alone(&self, above_term: u64) -> io::Result<()> {
+    /// Returns `None` if an earlier call has done so.
+    pub async fn continue_alone(
+        &self,
+        takeover: Takeover,
+    ) -> io::Result<Option<wire::RecoveredLog>> {
         let stopped = self.stopped.lock().await;
-        if stopped.log.is_lost() {
-            stopped
-                .become_only_voter(above_term, Salvage::UpToFailure)
-                .await?;
-            stopped.log.reinstate();
+        if !stopped.log.is_lost() {
+            return Ok(None);
         }
-        Ok(())
+        let recovered = stopped.become_only_voter(takeover).await?;
+        stopped.log.reinstate();
+        Ok(Some(recovered))
     }
 }

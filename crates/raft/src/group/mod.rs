@@ -10,6 +10,7 @@ pub mod heartbeats;
 pub mod hung_disk;
 pub mod leader_contact;
 pub mod maintenance;
+pub mod merged_tail;
 pub mod only_voter;
 pub mod open;
 pub mod repair;

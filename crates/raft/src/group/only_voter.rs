@@ -8,7 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::{Arc, MutexGuard};
 
-use hikyaku_storage::{GroupLog, ReadError, Work};
+use hikyaku_proto::node::RecoveredLog;
+use hikyaku_storage::{Checkpoint, GroupLog, ReadError, Work};
 use hikyaku_tasks::Mutex;
 use openraft::EntryPayload;
 use tokio::sync::oneshot;
@@ -17,6 +18,7 @@ use crate::blocking::{all_durable, completion, on_disk, wait};
 use crate::consensus::codec;
 use crate::consensus::state_machine::{AnyMachine, apply_or_fail};
 use crate::consensus::types::{CommittedLeaderId, Entry, LogId, Membership, Placement, Vote};
+use crate::group::merged_tail::{MergedTail, changed_meanwhile};
 use crate::old_copy::participation::{CopyStatus, Participation};
 use crate::old_copy::progress::Progress;
 
@@ -56,21 +58,25 @@ pub enum Salvage {
     UpToFailure,
 }
 
+/// How a replica becomes the only voter.
+pub struct Takeover {
+    /// The group's next term is higher.
+    pub above_term: u64,
+    pub salvage: Salvage,
+    /// `None` if the replica's own log has all that is left.
+    pub tail: Option<Box<MergedTail>>,
+}
+
 struct Order {
-    salvage: Salvage,
-    above_term: u64,
-    done: oneshot::Sender<io::Result<()>>,
+    takeover: Takeover,
+    done: oneshot::Sender<io::Result<RecoveredLog>>,
 }
 
 impl AloneOrder {
     /// Gives the order. The core has to be ended then. The outcome comes when the entry is durable.
-    pub fn give(&self, above_term: u64, salvage: Salvage) -> oneshot::Receiver<io::Result<()>> {
+    pub fn give(&self, takeover: Takeover) -> oneshot::Receiver<io::Result<RecoveredLog>> {
         let (done, written) = oneshot::channel();
-        *self.lock() = Some(Order {
-            salvage,
-            above_term,
-            done,
-        });
+        *self.lock() = Some(Order { takeover, done });
         written
     }
 
@@ -83,13 +89,8 @@ impl AloneOrder {
     /// on: there is no other voter that counts on what it has forgotten.
     pub async fn carry_out(&self, replica: &StoppedReplica, participation: &Participation) {
         let order = self.lock().take();
-        if let Some(Order {
-            salvage,
-            above_term,
-            done,
-        }) = order
-        {
-            let written = replica.become_only_voter(above_term, salvage).await;
+        if let Some(Order { takeover, done }) = order {
+            let written = replica.become_only_voter(takeover).await;
             if written.is_ok() {
                 tracing::trace!(target: "rare_path", "replica_became_only_voter");
                 participation.set(CopyStatus::Current);
@@ -127,8 +128,8 @@ impl StoppedReplica {
         (last, membership)
     }
 
-    /// Writes the checkpoint that makes the replica the only voter, in a term above `above_term`.
-    pub async fn become_only_voter(&self, above_term: u64, salvage: Salvage) -> io::Result<()> {
+    /// Writes the checkpoint that makes the replica the only voter.
+    pub async fn become_only_voter(&self, takeover: Takeover) -> io::Result<RecoveredLog> {
         let Self {
             replica,
             node,
@@ -138,15 +139,18 @@ impl StoppedReplica {
         // What the core had under way comes first.
         all_durable(log).await?;
         let end = Progress::end_of(log);
-        let last_term = end.last.map_or(0, |last| last.leader.term);
-        let term = above_term.max(end.term).max(last_term) + 1;
+        let merged_last = takeover.tail.as_ref().map(|tail| tail.last);
+        let last = merged_last.or(end.last);
+        if end.last > last {
+            return Err(changed_meanwhile());
+        }
+        let last_term = last.map_or(0, |last| last.leader.term);
+        let term = takeover.above_term.max(end.term).max(last_term) + 1;
         let members = BTreeMap::from([(replica, Placement { node })]);
         let membership = Membership::new(vec![BTreeSet::from([replica])], members);
         let membership = membership.map_err(io::Error::other)?;
-        let next = end.last.map_or(0, |last| last.index + 1);
-        // An earlier attempt may have applied its last entry, and then failed to write the checkpoint.
-        let unused = next.max(self.machine.applied().borrow().index);
-        let index = unused + INDEX_LIMIT.saturating_sub(unused) / SKIPPED_FRACTION;
+        let next = last.map_or(0, |last| last.index + 1);
+        let index = next + INDEX_LIMIT.saturating_sub(next) / SKIPPED_FRACTION;
         let entry = Entry {
             log_id: LogId::new(CommittedLeaderId::new(term), index),
             payload: EntryPayload::Membership(membership),
@@ -156,23 +160,78 @@ impl StoppedReplica {
         log.save_vote(codec::encode_vote(&Vote::new(term, replica)), done);
         wait(voted).await?;
         let stopped = self.clone();
-        on_disk(self.work, move || stopped.install_at(next, &entry, salvage)).await
+        on_disk(self.work, move || {
+            stopped.install_at(next, &entry, takeover)
+        })
+        .await
     }
 
     /// Applies the entries below index `end` and then `last`, and makes that state the replica's checkpoint. Blocks.
-    fn install_at(&self, mut end: u64, last: &Entry, salvage: Salvage) -> io::Result<()> {
+    fn install_at(&self, end: u64, last: &Entry, takeover: Takeover) -> io::Result<RecoveredLog> {
+        let salvage = takeover.salvage;
+        let own_end = match &takeover.tail {
+            // A machine that has applied nothing also has the index 0.
+            Some(tail) if tail.applied_index == 0 => 0,
+            Some(tail) => tail.applied_index + 1,
+            None => end,
+        };
+        self.up_to_panic(own_end, salvage, |end| self.replay(end, salvage))?;
+        let own_state = self.machine.checkpoint();
+        let installed = self.install_after(own_state.as_ref(), end, last, takeover);
+        if installed.is_err() {
+            // The next attempt may start from the state in memory, and the bodies of the tail are freed by then.
+            self.machine.reset(own_state.as_ref())?;
+        }
+        installed
+    }
+
+    /// Continues [`Self::install_at`] from `own_state`, which the replica's own entries have produced. Blocks.
+    fn install_after(
+        &self,
+        own_state: Option<&Checkpoint>,
+        end: u64,
+        last: &Entry,
+        takeover: Takeover,
+    ) -> io::Result<RecoveredLog> {
         let machine = &*self.machine;
+        let mut kept_entries = machine.applied().borrow().index + 1;
+        if let Some(tail) = &takeover.tail {
+            kept_entries += self.up_to_panic(end, takeover.salvage, |end| {
+                tail.apply(machine, machine.reset(own_state)?, end)
+            })?;
+        }
+        let last_index = machine.applied().borrow().index;
+        let generation = machine.retire();
+        machine.begin_incarnation();
+        apply_or_fail(machine, generation, last)?;
+        let mut install = takeover.tail.map(|tail| tail.install);
+        machine.in_turn(generation, &mut || {
+            let checkpoint = machine.checkpoint().expect("an entry was applied");
+            let install = install.take().unwrap_or_else(|| self.log.begin_install());
+            install.finish(checkpoint).map_err(io::Error::other)
+        })?;
+        Ok(RecoveredLog {
+            last_index,
+            lost_entries: end.saturating_sub(kept_entries),
+        })
+    }
+
+    /// Calls `apply_below` with `end`. If an entry keeps panicking and `salvage` allows it, that entry becomes the end.
+    fn up_to_panic<T>(
+        &self,
+        mut end: u64,
+        salvage: Salvage,
+        apply_below: impl Fn(u64) -> io::Result<T>,
+    ) -> io::Result<T> {
         let mut panics = 0;
-        let generation = loop {
-            let error = match self.replay(end, salvage) {
-                Ok(generation) => break generation,
+        loop {
+            let error = match apply_below(end) {
+                Ok(result) => return Ok(result),
                 Err(error) => error,
             };
             let may_stop_early = salvage == Salvage::UpToFailure && panics < PANICS_MAX;
-            let index = machine
-                .panicked_at()
-                .filter(|_| may_stop_early)
-                .ok_or(error)?;
+            let panicked_at = self.machine.panicked_at();
+            let index = panicked_at.filter(|_| may_stop_early).ok_or(error)?;
             panics += 1;
             if panics == PANICS_MAX {
                 tracing::error!(
@@ -182,20 +241,11 @@ impl StoppedReplica {
                 );
                 end = index;
             }
-        };
-        machine.begin_incarnation();
-        apply_or_fail(machine, generation, last)?;
-        machine.in_turn(generation, &mut || {
-            let checkpoint = machine.checkpoint().expect("an entry was applied");
-            self.log
-                .begin_install()
-                .finish(checkpoint)
-                .map_err(io::Error::other)
-        })
+        }
     }
 
-    /// Applies the entries below index `end`, and returns the machine's generation. Blocks.
-    fn replay(&self, end: u64, salvage: Salvage) -> io::Result<u64> {
+    /// Applies the entries below index `end`. Blocks.
+    fn replay(&self, end: u64, salvage: Salvage) -> io::Result<()> {
         let machine = &*self.machine;
         let accepts_corruption = salvage == Salvage::UpToFailure && self.log.is_lost();
         // The state in memory may include entries that can no longer be read.
@@ -231,6 +281,6 @@ impl StoppedReplica {
                 }
             }
         }
-        Ok(generation)
+        Ok(())
     }
 }

@@ -11,7 +11,6 @@ use futures_util::future::join_all;
 
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
-use crate::group::only_voter::Salvage;
 use crate::members::view::View;
 use crate::old_copy::progress::Progress;
 use crate::recovery::Survivor;
@@ -91,7 +90,7 @@ impl Blocked {
             "one of two voters is lost; continuing with the other"
         );
         let term = Progress::end_of(&self.core.log).term;
-        if let Err(error) = self.core.continue_alone(term, Salvage::Everything).await {
+        if let Err(error) = self.core.continue_alone(term).await {
             tracing::warn!(group, %error, "failed to remove the lost voter; retrying");
         }
     }

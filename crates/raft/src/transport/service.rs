@@ -4,6 +4,7 @@ use futures_util::Stream;
 use futures_util::stream::{BoxStream, StreamExt};
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::peer_server::{Peer, PeerServer};
+use hikyaku_storage::GroupId;
 use tokio::sync::watch;
 use tonic::{Request, Response, Status, Streaming};
 
@@ -124,6 +125,19 @@ impl Peer for PeerService {
         let survivors = recovery::survivors(directory, remembered, log);
         let opening = || Status::aborted("the node is still opening its replicas");
         survivors.map(Response::new).ok_or_else(opening)
+    }
+
+    async fn intact_entries(
+        &self,
+        request: Request<wire::IntactEntriesRequest>,
+    ) -> Result<Response<wire::IntactEntriesResponse>, Status> {
+        let request = request.into_inner();
+        let log = self.server.log.group(GroupId(request.group));
+        let response =
+            recovery::intact_entries::respond(log, request, self.server.batch_bytes).await;
+        response
+            .map(Response::new)
+            .map_err(|error| Status::aborted(error.to_string()))
     }
 
     async fn continue_alone(

@@ -98,6 +98,7 @@ impl Fake {
 }
 
 type Streamed<T> = BoxStream<'static, Result<T, Status>>;
+type Reply<T> = Result<Response<T>, Status>;
 
 #[tonic::async_trait]
 impl Peer for Fake {
@@ -110,61 +111,59 @@ impl Peer for Fake {
         &self,
         request: Request<Streaming<wire::Requests>>,
     ) -> Result<Response<Self::ControlStream>, Status> {
-        Ok(Response::new(
-            self.clone().answers(request.into_inner().boxed()),
-        ))
+        let requests = request.into_inner().boxed();
+        Ok(Response::new(self.clone().answers(requests)))
     }
 
     async fn append(
         &self,
         request: Request<Streaming<wire::Requests>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        Ok(Response::new(
-            self.clone().answers(request.into_inner().boxed()),
-        ))
+        let requests = request.into_inner().boxed();
+        Ok(Response::new(self.clone().answers(requests)))
     }
 
     async fn forward(
         &self,
         request: Request<Streaming<wire::Requests>>,
     ) -> Result<Response<Self::ForwardStream>, Status> {
-        Ok(Response::new(
-            self.clone().answers(request.into_inner().boxed()),
-        ))
+        let requests = request.into_inner().boxed();
+        Ok(Response::new(self.clone().answers(requests)))
     }
 
     async fn snapshot(
         &self,
-        _request: Request<Streaming<wire::SnapshotChunk>>,
-    ) -> Result<Response<Self::SnapshotStream>, Status> {
+        _: Request<Streaming<wire::SnapshotChunk>>,
+    ) -> Reply<Self::SnapshotStream> {
         Err(Status::unimplemented("no snapshots here"))
     }
 
-    async fn bodies(
-        &self,
-        _request: Request<wire::BodiesRequest>,
-    ) -> Result<Response<wire::BodiesResponse>, Status> {
+    async fn bodies(&self, _: Request<wire::BodiesRequest>) -> Reply<wire::BodiesResponse> {
         Err(Status::unimplemented("no bodies here"))
     }
 
-    async fn progress(
-        &self,
-        _request: Request<wire::ProgressRequest>,
-    ) -> Result<Response<wire::ProgressResponse>, Status> {
+    async fn progress(&self, _: Request<wire::ProgressRequest>) -> Reply<wire::ProgressResponse> {
         Err(Status::unimplemented("as a node of the first release"))
     }
 
     async fn survivors(
         &self,
-        _request: Request<wire::SurvivorsRequest>,
-    ) -> Result<Response<wire::SurvivorsResponse>, Status> {
+        _: Request<wire::SurvivorsRequest>,
+    ) -> Reply<wire::SurvivorsResponse> {
+        Err(Status::unimplemented("as a node of an earlier release"))
+    }
+
+    async fn intact_entries(
+        &self,
+        _: Request<wire::IntactEntriesRequest>,
+    ) -> Reply<wire::IntactEntriesResponse> {
         Err(Status::unimplemented("as a node of an earlier release"))
     }
 
     async fn continue_alone(
         &self,
-        _request: Request<wire::ContinueAloneRequest>,
-    ) -> Result<Response<wire::ContinueAloneResponse>, Status> {
+        _: Request<wire::ContinueAloneRequest>,
+    ) -> Reply<wire::ContinueAloneResponse> {
         Err(Status::unimplemented("as a node of an earlier release"))
     }
 }

@@ -255,6 +255,22 @@ async fn a_recovery_fetches_a_corrupted_body_that_nothing_has_read() {
     assert_eq!(log.read_body(entry, 0).ok(), Some(body(10)));
 }
 
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_recovery_fails_and_names_a_node_that_does_not_respond() {
+    let setup = setup();
+    let (members, _) = filled(&setup, &disks()).await;
+    setup.set_links(3, LinkState::Drops);
+    let node = &members[0].node;
+    let order = hikyaku_proto::node::ContinueAloneRequest {
+        group: 1,
+        replica: node.replicas()[&1].expect("claimed"),
+        above_term: 0,
+        nodes: vec![1, 2, 3],
+    };
+    let error = node.recover_replica(order).await.expect_err("blocked");
+    assert!(error.contains("--lost 0000000000000003"), "{error}");
+}
+
 /// Each node that is asked finds its own damage, and asks the others.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn nodes_that_all_lack_a_body_do_not_ask_each_other_without_a_pause() {

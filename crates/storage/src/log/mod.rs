@@ -337,6 +337,22 @@ impl GroupLog {
             .read_entries(self.id, range, max_bytes, DamagedBodies::LeaveEmpty)
     }
 
+    /// The ids of the entries above an index, ascending by index. They include the entries that a salvage has found behind a
+    /// corrupted one, so there may be gaps, and entries that a later leader has truncated. Blocks.
+    pub fn entry_ids_after(&self, index: u64) -> io::Result<Vec<LogId>> {
+        self.shared().entry_ids_after(self.id, index)
+    }
+
+    /// Reads one of those entries, with each corrupted body empty. `None` if its head is corrupted. Blocks.
+    pub fn read_intact_parts(&self, id: LogId) -> io::Result<Option<Entry>> {
+        self.shared().read_intact_parts(self.id, id)
+    }
+
+    /// Where the log's own work runs.
+    pub fn work(&self) -> Work {
+        self.shared().work
+    }
+
     /// See [`Log::lost_its_records`].
     pub fn is_in_salvaged_log(&self) -> bool {
         self.log.lost_its_records()
@@ -382,6 +398,11 @@ impl GroupLog {
     /// the scrub reaches it last. Blocks.
     pub fn check_newest_segment(&self) -> io::Result<()> {
         scrub::check_newest_segment(self.shared(), self.id)
+    }
+
+    /// Records the damage in the group's needed bodies, newest first, until about `bytes_max` have been read. Blocks.
+    pub fn check_bodies(&self, bytes_max: u64) -> io::Result<()> {
+        scrub::check_bodies(self.shared(), self.id, bytes_max)
     }
 
     /// The bodies that are known to be damaged, and those that the newest checkpoint names and no segment holds. Blocks.

@@ -2,6 +2,7 @@
 
 pub(crate) mod copies;
 pub(crate) mod expiry;
+mod intact;
 pub(crate) mod read_ahead;
 pub(crate) mod read_ahead_cache;
 pub(crate) mod reader;

@@ -340,7 +340,7 @@ pub(crate) fn body_of(copies: &[Copy], ordinal: u32) -> Result<Bytes, Option<Wro
 type Parts = (Bytes, Vec<Option<Bytes>>);
 
 /// Reads a whole copy of an entry. `Ok(None)` means that its record is damaged, bodies aside.
-fn read_parts(copy: &Copy, group: GroupId) -> io::Result<Option<Parts>> {
+pub(super) fn read_parts(copy: &Copy, group: GroupId) -> io::Result<Option<Parts>> {
     let at = &copy.at;
     let mut bytes = vec![0; at.record_len() as usize];
     let got = read_up_to(&*copy.file, &mut bytes, at.offset)?;

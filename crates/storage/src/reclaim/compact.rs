@@ -298,6 +298,8 @@ fn copy(
         // Damaged here, it may be whole elsewhere, or not be needed by now.
         let entry = match shared.load_entry(*group, at.id) {
             Ok(Some(entry)) => entry,
+            // A forced recovery may need the head of this entry.
+            Ok(None) if shared.is_stranded(*group, at.id) => return Err(unmovable()),
             Ok(None) => return copy_intact_bodies(shared, cold, survivor),
             Err(_) => return Err(unmovable()),
         };

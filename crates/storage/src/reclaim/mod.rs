@@ -59,6 +59,8 @@ pub(crate) struct Reclaimer {
     unmovable: BTreeSet<u64>,
     /// What was repaired when that was found.
     repaired: u64,
+    /// Whether the log could have stranded entries at the last pass.
+    was_salvaged: bool,
     /// Segments that turned out to be full of what is needed; until a floor moves in them.
     dense: BTreeSet<u64>,
     /// Segments that cannot even be shrunk for the current install; until a floor moves in them.
@@ -115,7 +117,9 @@ impl Reclaimer {
     /// tag for what is copied of them. All are of one moment: a floor says nothing about segments
     /// that were sealed after it was taken, nor about a replica that was opened after it.
     fn renew_estimates(&mut self, shared: &Shared) -> (Tag, Vec<Arc<Segment>>) {
-        if shared.state().take_purged_unrepairable() {
+        let is_salvaged = shared.has_loss_marker.load(Ordering::Acquire);
+        let was_salvaged = std::mem::replace(&mut self.was_salvaged, is_salvaged);
+        if shared.state().take_purged_unrepairable() || was_salvaged != is_salvaged {
             self.unmovable.clear();
         }
         let (tag, floors, segments) = {

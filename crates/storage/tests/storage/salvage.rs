@@ -113,6 +113,19 @@ fn a_corrupted_entry_costs_only_its_own_group_and_later_entries_are_quarantined(
 }
 
 #[test]
+fn stranded_entries_stay_readable_after_a_compaction_and_a_restart() {
+    let disk = filled().close();
+    corrupt(&disk, "head 1 6");
+    let sim = open(expect_salvaged(&disk, 0..6, 0..10).close());
+    let log = sim.log.group(GROUP);
+    let ids = log.entry_ids_after(4).unwrap();
+    assert_eq!(ids, [5, 7, 8, 9].map(|index| id(1, index)));
+    for entry in entries_in(1, 7..10, BODIES) {
+        assert_eq!(log.read_intact_parts(entry.id).unwrap(), Some(entry));
+    }
+}
+
+#[test]
 fn entries_behind_zeroed_sectors_are_reported_as_stranded() {
     let disk = filled().close();
     let path = newest_segment(&disk);

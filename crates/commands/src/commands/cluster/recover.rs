@@ -66,7 +66,7 @@ fn effect(planned: &[wire::RecoveredGroup]) -> String {
     let mut effect = match groups {
         0 => "every group has a quorum without the lost nodes".to_owned(),
         _ => format!(
-            "{groups} groups will be recovered from one replica each; data that those replicas lack will be lost"
+            "{groups} groups will be recovered from one replica each; data that no remaining replica has will be lost"
         ),
     };
     if empty > 0 {
@@ -78,6 +78,14 @@ fn effect(planned: &[wire::RecoveredGroup]) -> String {
 fn print(args: &ConnectionArgs, recovered: &[wire::RecoveredGroup]) -> anyhow::Result<()> {
     let json = || recovered.iter().map(in_json).collect();
     args.output.print(&table(recovered), json)?;
+    for group in recovered {
+        if let Some(lost @ 1..) = group.lost_entries {
+            let name = names::group_of(group.partition);
+            note(&format!(
+                "{name}: at least {lost} of its log entries could not be recovered"
+            ));
+        }
+    }
     note_rollback(recovered);
     Ok(())
 }
@@ -138,6 +146,9 @@ fn in_json(group: &wire::RecoveredGroup) -> Value {
         "node": group.node.map(names::id),
         "last_entry": group.node.map(|_| group.last_index),
     });
+    if let Some(lost) = group.lost_entries {
+        json["lost_entries"] = json!(lost);
+    }
     if let Some(rollback) = &group.rollback {
         let records = rollback.records.iter().map(|it| {
             json!({ "kind": it.kind, "tenant": it.tenant, "name": it.name, "state": it.state })
@@ -197,12 +208,14 @@ mod tests {
             partition: None,
             node: Some(1),
             last_index: 90,
+            lost_entries: Some(2),
             rollback: None,
         };
         let empty = wire::RecoveredGroup {
             partition: Some(4),
             ..wire::RecoveredGroup::default()
         };
+        assert_eq!(in_json(&whole)["lost_entries"], 2);
         let both = effect(&[whole, empty.clone()]);
         assert!(both.starts_with("2 groups will be recovered from one replica each"));
         assert!(both.ends_with("1 of them will be recreated empty"));

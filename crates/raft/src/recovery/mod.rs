@@ -7,37 +7,37 @@
 //! The checkpoint is written between the end of the replica's core and its next start, by the task that watches over
 //! it. A crash meanwhile leaves the replica as it was, or as the only voter.
 
+mod chosen;
+pub mod intact_entries;
+mod lineage;
+
 use std::collections::BTreeSet;
 use std::io;
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::BoxFuture;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::hosted_replica::Standing;
 use hikyaku_proto::node::peer_client::PeerClient;
-use hikyaku_storage::{GroupId, GroupLog, Log, LogId};
+use hikyaku_storage::{GroupId, Log, LogId};
 use openraft::async_runtime::WatchReceiver;
 use tonic::{Code, Request};
 
-use crate::blocking::on_disk;
 use crate::consensus::codec;
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
-use crate::group::fetch::{ASKED_AT_ONCE, BodyFetcher};
-use crate::group::only_voter::Salvage;
+use crate::group::only_voter::{Salvage, Takeover};
 use crate::old_copy::progress::Progress;
 use crate::old_copy::remembered::RememberedReplicas;
 use crate::transport::peer_requests::PeerError;
 use crate::transport::peers::Peers;
+use chosen::ChosenReplica;
 
 /// How long a replica may take to become the only voter: it is closed and opened again.
 const ORDER_LIMIT: Duration = Duration::from_secs(30);
 
-/// How much of that time a replica may spend on fetching bodies.
-const FETCH_LIMIT: Duration = Duration::from_secs(15);
-
-/// How much of that time it may spend on finding the nodes to fetch from.
-const PROBE_LIMIT: Duration = Duration::from_secs(5);
+/// How long it may take before that to fetch from the other replicas. The command line waits for 170 s.
+const FETCH_LIMIT: Duration = Duration::from_secs(120);
 
 /// A replica on a node that a forced recovery can continue from.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -59,17 +59,34 @@ pub struct Survivor {
 }
 
 impl GroupCore {
-    /// Makes this replica the only voter of its group, without asking the others.
-    pub async fn continue_alone(&self, above_term: u64, salvage: Salvage) -> io::Result<()> {
-        if salvage == Salvage::UpToFailure || self.log.is_in_salvaged_log() {
-            let chosen = ChosenReplica {
-                id: self.id,
-                log: self.log.clone(),
-                fetcher: self.fetcher.clone(),
-            };
-            chosen.fetch_damaged_bodies().await?;
+    /// Makes this replica the only voter of its group, with its own log and without an operator.
+    pub async fn continue_alone(&self, above_term: u64) -> io::Result<()> {
+        if self.log.is_in_salvaged_log() {
+            let chosen = self.as_chosen();
+            let nodes = chosen.nodes_with_replica().await;
+            within_fetch_limit(Box::pin(chosen.repair_bodies(&nodes))).await?;
         }
-        let written = self.alone_order.give(above_term, salvage);
+        let takeover = Takeover {
+            above_term,
+            salvage: Salvage::Everything,
+            tail: None,
+        };
+        self.take_over(takeover).await?;
+        Ok(())
+    }
+
+    fn as_chosen(&self) -> ChosenReplica {
+        let applied = *self.machine.applied().borrow();
+        ChosenReplica {
+            id: self.id,
+            log: self.log.clone(),
+            fetcher: self.fetcher.clone(),
+            applied,
+        }
+    }
+
+    async fn take_over(&self, takeover: Takeover) -> io::Result<wire::RecoveredLog> {
+        let written = self.alone_order.give(takeover);
         // A core that died already is about to be opened again.
         self.raft().shutdown().await.ok();
         let written = tokio::time::timeout(ORDER_LIMIT, written).await;
@@ -79,74 +96,14 @@ impl GroupCore {
     }
 }
 
-/// The replica, open or failed, that a recovery continues from.
-struct ChosenReplica {
-    /// The group's id.
-    id: u64,
-    log: GroupLog,
-    fetcher: BodyFetcher,
-}
-
-impl ChosenReplica {
-    /// Fetches the bodies that only other replicas have, because those replicas are dropped after the recovery.
-    async fn fetch_damaged_bodies(&self) -> io::Result<()> {
-        if self.log.is_in_salvaged_log() {
-            let salvaged = self.log.clone();
-            on_disk(self.fetcher.work, move || salvaged.check_newest_segment()).await?;
-        }
-        let log = self.log.clone();
-        if on_disk(self.fetcher.work, move || log.find_damaged_bodies())
-            .await
-            .is_empty()
-        {
-            return Ok(());
-        }
-        let nodes = self.nodes_with_replica().await;
-        let fetched = tokio::time::timeout(FETCH_LIMIT, self.fetch_all_from(&nodes)).await;
-        fetched.unwrap_or_else(|_| {
-            Err(io::Error::other(
-                "it is still fetching messages from the other replicas; run the command again",
-            ))
-        })
-    }
-
-    /// The other nodes that have a replica of the group. A recovery begins only after all nodes that are not lost
-    /// have responded, so a silent node counts as lost.
-    async fn nodes_with_replica(&self) -> Vec<u64> {
-        let peers = &self.fetcher.peers;
-        let probe = |node: u64| async move {
-            let survivors = peers.survivors(node, PROBE_LIMIT).await.ok()?;
-            let is_of_group = |survivor: &Survivor| survivor.group == self.id;
-            survivors.iter().any(is_of_group).then_some(node)
-        };
-        let responses = join_all(peers.nodes().into_iter().map(probe)).await;
-        responses.into_iter().flatten().collect()
-    }
-
-    /// Succeeds once each damaged body is repaired, or all of `nodes` have responded that they lack it.
-    async fn fetch_all_from(&self, nodes: &[u64]) -> io::Result<()> {
-        // The list of damage is bounded, so a repair may reveal more.
-        let mut may_find_more = !nodes.is_empty();
-        while may_find_more {
-            may_find_more = false;
-            let log = self.log.clone();
-            let names = on_disk(self.fetcher.work, move || log.find_damaged_bodies()).await;
-            for names in names.chunks(ASKED_AT_ONCE) {
-                // Boxed, because the future is large and rarely needed.
-                let fetch = Box::pin(self.fetcher.fetch_from(nodes.to_vec(), self.id, names));
-                let (found, responded) = fetch.await;
-                let is_complete = names.iter().all(|name| found.contains_key(name));
-                may_find_more |= !found.is_empty();
-                self.fetcher.write(self.id, &self.log, found).await;
-                if !is_complete && responded.all.len() < nodes.len() {
-                    return Err(io::Error::other(
-                        "a node that may have the last copy of a message did not respond; run the command again",
-                    ));
-                }
-            }
-        }
-        Ok(())
-    }
+/// The future is boxed, because it is large and rarely needed.
+async fn within_fetch_limit<T>(fetch: BoxFuture<'_, io::Result<T>>) -> io::Result<T> {
+    let fetched = tokio::time::timeout(FETCH_LIMIT, fetch).await;
+    fetched.unwrap_or_else(|_| {
+        Err(io::Error::other(
+            "it is still fetching messages from the other replicas; run the command again",
+        ))
+    })
 }
 
 /// What this node has of all groups. `None` while it still opens its replicas: what it told then might lack the most
@@ -211,47 +168,69 @@ pub async fn continue_alone(
     directory: &Directory,
     request: wire::ContinueAloneRequest,
 ) -> wire::ContinueAloneResponse {
-    let wire::ContinueAloneRequest {
-        group,
-        replica,
-        above_term,
-    } = request;
-    let core = directory
-        .group(group)
-        .filter(|core| core.replica == replica);
-    let failed = directory
-        .failures
-        .closed(group)
-        .filter(|failed| failed.id == replica);
-    let done = match (core, failed) {
-        (Some(core), _) => core.continue_alone(above_term, Salvage::UpToFailure).await,
-        (None, Some(failed)) => {
-            let chosen = ChosenReplica {
-                id: group,
-                log: failed.log.clone(),
-                fetcher: failed.fetcher.clone(),
-            };
-            match chosen.fetch_damaged_bodies().await {
-                Ok(()) => failed.continue_alone(above_term).await,
-                Err(error) => Err(error),
-            }
-        }
-        (None, None) => {
-            let refused =
-                format!("replica {replica:x} of group {group:x} is not open on this node");
-            return wire::ContinueAloneResponse { refused };
-        }
-    };
+    let done = recover(directory, &request).await;
     tracing::warn!(
-        group,
-        replica,
+        group = request.group,
+        replica = request.replica,
         succeeded = done.is_ok(),
+        outcome = ?done,
         "forced recovery: making this replica the only voter of its group"
     );
-    let refused = done.err().map(|error| error.to_string());
-    wire::ContinueAloneResponse {
-        refused: refused.unwrap_or_default(),
+    match done {
+        Ok(log) => wire::ContinueAloneResponse {
+            refused: String::new(),
+            log,
+        },
+        Err(error) => wire::ContinueAloneResponse {
+            refused: error.to_string(),
+            log: None,
+        },
     }
+}
+
+async fn recover(
+    directory: &Directory,
+    request: &wire::ContinueAloneRequest,
+) -> io::Result<Option<wire::RecoveredLog>> {
+    let group = request.group;
+    let replica = request.replica;
+    let core = directory.group(group);
+    if let Some(core) = core.filter(|core| core.replica == replica) {
+        let takeover = prepare(core.as_chosen(), request).await?;
+        return core.take_over(takeover).await.map(Some);
+    }
+    let failed = directory.failures.closed(group);
+    let Some(failed) = failed.filter(|failed| failed.id == replica) else {
+        return Err(io::Error::other(format!(
+            "replica {replica:x} of group {group:x} is not open on this node"
+        )));
+    };
+    let chosen = ChosenReplica {
+        id: group,
+        log: failed.log.clone(),
+        fetcher: failed.fetcher.clone(),
+        applied: failed.applied().await,
+    };
+    let takeover = prepare(chosen, request).await?;
+    failed.continue_alone(takeover).await
+}
+
+async fn prepare(
+    chosen: ChosenReplica,
+    request: &wire::ContinueAloneRequest,
+) -> io::Result<Takeover> {
+    // Releases before 0.22.0 do not say which nodes are left.
+    let nodes = if request.nodes.is_empty() {
+        chosen.nodes_with_replica().await
+    } else {
+        request.nodes.clone()
+    };
+    let tail = within_fetch_limit(Box::pin(chosen.gather(&nodes))).await?;
+    Ok(Takeover {
+        above_term: request.above_term,
+        salvage: Salvage::UpToFailure,
+        tail,
+    })
 }
 
 /// The replicas that a node told of.
@@ -285,9 +264,11 @@ pub fn from_wire(response: wire::SurvivorsResponse) -> Vec<Survivor> {
 }
 
 /// Whether a replica became the only voter, or why not.
-pub fn outcome(response: wire::ContinueAloneResponse) -> Result<(), String> {
+pub fn outcome(
+    response: wire::ContinueAloneResponse,
+) -> Result<Option<wire::RecoveredLog>, String> {
     match response.refused {
-        refused if refused.is_empty() => Ok(()),
+        refused if refused.is_empty() => Ok(response.log),
         refused => Err(refused),
     }
 }
@@ -318,26 +299,19 @@ impl Peers {
         }
     }
 
-    /// Asks `node` for [`RaftNode::continue_alone`](crate::RaftNode::continue_alone).
+    /// Asks `node` for [`RaftNode::recover_replica`](crate::RaftNode::recover_replica).
     ///
     /// # Errors
     /// Why it was not done, as far as is known.
-    pub async fn continue_alone(
+    pub async fn recover_replica(
         &self,
         node: u64,
-        group: u64,
-        replica: u64,
-        above_term: u64,
-    ) -> Result<(), String> {
+        request: wire::ContinueAloneRequest,
+    ) -> Result<Option<wire::RecoveredLog>, String> {
         let channel = self.channel(node).ok_or(PeerError::Unknown(node));
         let mut client = PeerClient::new(channel.map_err(|error| error.to_string())?);
-        let request = wire::ContinueAloneRequest {
-            group,
-            replica,
-            above_term,
-        };
         let call = client.continue_alone(Request::new(request));
-        let answer = self.within(node, ORDER_LIMIT, call).await;
+        let answer = self.within(node, FETCH_LIMIT + ORDER_LIMIT, call).await;
         answer.map_err(|error| error.to_string()).and_then(outcome)
     }
 }
