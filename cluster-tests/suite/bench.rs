@@ -56,7 +56,7 @@ async fn queues(server: &Server) -> anyhow::Result<Value> {
 #[tokio::test(crate = "seeded")]
 async fn bench_keeps_a_schedule_and_leaves_no_queue() -> anyhow::Result<()> {
     let server = Server::start().await?;
-    let flags = "--queues 2 --batch 1 --rate 100 --seconds 2 --body-bytes 54";
+    let flags = "--queues 2 --batch 1 --rate 100 --seconds 2 --body-bytes 54 --attributes 2";
     let report = measured(&server, flags).await?;
     let due = 100.0 * number(&report, "/measured_seconds");
     let sends = number(&report, "/send/latency_ms/samples");
@@ -116,7 +116,7 @@ async fn bench_measures_the_receives_of_a_backlog_until_it_is_gone() -> anyhow::
 async fn bench_verifies_each_queue_of_a_topic_and_leaves_no_topic() -> anyhow::Result<()> {
     let server = Server::start().await?;
     let load = "--queues 3 --producers 2 --consumers 3 --preload 21 --rate 40 --seconds 2";
-    let raw = format!("--topic raw --batch 1 {load}");
+    let raw = format!("--topic raw --batch 1 --attributes 2 {load}");
     let envelope = format!("--topic envelope --batch 2 --fifo --high-throughput {load}");
     let reports = tokio::try_join!(measured(&server, &raw), measured(&server, &envelope))?;
     for (delivery, report) in [("raw", reports.0), ("envelope", reports.1)] {

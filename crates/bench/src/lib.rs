@@ -24,6 +24,7 @@
 //!
 //! Never here: credentials in any output, retries, anything of the server.
 
+mod attributes;
 mod check;
 mod consumer;
 mod filler;

@@ -69,6 +69,9 @@ pub struct Options {
     /// The text that fills each body after its verification header.
     #[arg(long, value_enum, value_name = "FORMAT", default_value_t = BodyFormat::Letters)]
     pub(crate) body_format: BodyFormat,
+    /// The number of string attributes of each message, 0 to 10.
+    #[arg(long, value_name = "COUNT", default_value_t = 0)]
+    pub(crate) attributes: u32,
     /// The number of connections that send messages.
     #[arg(long, default_value_t = 8)]
     pub(crate) producers: u32,

@@ -9,6 +9,7 @@ use hikyaku_client::{
 use hikyaku_net::EndpointError;
 use zeroize::Zeroizing;
 
+use crate::attributes::{ATTRIBUTE_BYTES, ATTRIBUTES_LIMIT};
 use crate::options::{Options, Phase};
 use crate::stamp::{RUN_LIMIT, STAMP_BYTES, STREAM_LIMIT};
 
@@ -71,7 +72,7 @@ pub enum PlanError {
         batch: u32,
         /// Bytes of each.
         body_bytes: u32,
-        /// The most bytes of a call.
+        /// The most bytes of a call, less those of its attributes.
         limit: u32,
     },
     /// Two flags that exclude each other, or one that needs another.
@@ -168,7 +169,8 @@ impl Plan {
 
     /// How many messages the preload sends a call: as many as go.
     pub(crate) fn preload_batch(&self) -> usize {
-        let fit = (call_bytes_limit(&self.options) / self.options.body_bytes) as usize;
+        let message_bytes = self.options.body_bytes + self.options.attributes * ATTRIBUTE_BYTES;
+        let fit = (call_bytes_limit(&self.options) / message_bytes) as usize;
         fit.clamp(1, SQS_BATCH_SIZE.max(self.options.batch as usize))
     }
 }
@@ -208,6 +210,12 @@ fn check_ranges(options: &Options) -> Result<(), PlanError> {
             1,
             CONNECTIONS_LIMIT.into(),
         ),
+        (
+            "attributes",
+            options.attributes.into(),
+            0,
+            ATTRIBUTES_LIMIT.into(),
+        ),
         ("seconds", options.seconds, 1, SECONDS_LIMIT),
         ("warm-up", options.warm_up, 0, SECONDS_LIMIT),
         (
@@ -240,7 +248,8 @@ fn check_body(options: &Options) -> Result<(), PlanError> {
     if (body_bytes as usize) < STAMP_BYTES {
         return Err(PlanError::BodyTooShort { given: body_bytes });
     }
-    let limit = call_bytes_limit(options);
+    // The ranges of the flags keep the attributes of a call below its limit.
+    let limit = call_bytes_limit(options) - batch * options.attributes * ATTRIBUTE_BYTES;
     if u64::from(batch) * u64::from(body_bytes) > u64::from(limit) {
         return Err(PlanError::CallTooLong {
             batch,

@@ -124,15 +124,19 @@ impl Producer {
 
     fn write_send(&self, queue: u32, begun: u64) -> (Api, Bytes) {
         let is_batch = self.keys.len() > 1;
-        let body_bytes = self.shared.bodies.encoded_len();
+        let attributes = self.shared.attributes.json.as_deref();
+        let message_bytes = self.shared.bodies.encoded_len() + attributes.map_or(0, str::len);
         let url = &self.shared.queues[queue as usize].url_json;
-        let capacity = url.len() + self.keys.len() * (body_bytes + ENTRY_BYTES) + ENTRY_BYTES;
+        let capacity = url.len() + self.keys.len() * (message_bytes + ENTRY_BYTES) + ENTRY_BYTES;
         let mut entries = Entries::new(url, is_batch, capacity);
         for key in &self.keys {
             entries.entry();
             self.write_message(*key, begun, "MessageBody", |name, write| {
                 entries.plain(name, write);
             });
+            if let Some(attributes) = attributes {
+                entries.json("MessageAttributes", attributes);
+            }
         }
         let action = if is_batch {
             Action::SendMessageBatch
@@ -149,6 +153,9 @@ impl Producer {
             self.write_message(*key, begun, "Message", |name, write| {
                 publication.plain(name, write);
             });
+            for (name, value) in &self.shared.attributes.parameters {
+                publication.plain(name, |out| out.extend_from_slice(value.as_bytes()));
+            }
         }
         publication.finish().into()
     }

@@ -279,6 +279,7 @@ impl Report {
             "groups": self.summary.groups,
             "batch": options.batch,
             "body_bytes": options.body_bytes,
+            "attributes": options.attributes,
             "producers": options.producers,
             "consumers": options.consumers,
             "seconds": options.seconds,

@@ -175,7 +175,7 @@ async fn create(
     for number in 0..options.queues {
         let url =
             create_queue(client, &plan.queue_name(number), policy.as_deref(), options).await?;
-        created.queues.push(Queue::new(url, options.batch));
+        created.queues.push(Queue::new(url, options));
     }
     if let Some(topic) = &created.topic {
         for queue in &created.queues {

@@ -5,6 +5,7 @@ use std::sync::{Mutex, MutexGuard};
 use bytes::Bytes;
 use hikyaku_client::SqsConnector;
 
+use crate::attributes::Attributes;
 use crate::check::Check;
 use crate::filler::Encoding;
 use crate::meter::{Clock, Meter, locked};
@@ -27,6 +28,7 @@ pub(crate) struct Shared {
     pub(crate) preload_batch: usize,
     pub(crate) clock: Clock,
     pub(crate) bodies: Bodies,
+    pub(crate) attributes: Attributes,
     pub(crate) meter: Meter,
     pub(crate) queues: Vec<Queue>,
     pub(crate) topic: Option<Topic>,
@@ -51,11 +53,11 @@ pub(crate) struct Queue {
 }
 
 impl Queue {
-    pub(crate) fn new(url: String, batch: u32) -> Self {
+    pub(crate) fn new(url: String, options: &Options) -> Self {
         Self {
             url_json: serde_json::Value::from(url.as_str()).to_string(),
-            patient_receive: wire::receive(&url, batch, WAIT_SECONDS).into(),
-            quick_receive: wire::receive(&url, batch, 0).into(),
+            patient_receive: wire::receive(&url, options, WAIT_SECONDS).into(),
+            quick_receive: wire::receive(&url, options, 0).into(),
             url,
         }
     }
@@ -86,6 +88,7 @@ impl Shared {
                 options.body_format,
                 encoding,
             ),
+            attributes: Attributes::new(options.attributes),
             meter: Meter::new(),
             queues,
             topic,

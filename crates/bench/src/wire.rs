@@ -6,6 +6,8 @@ use hikyaku_client::BatchResult;
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
 
+use crate::options::Options;
+
 /// The body of `CreateQueue`.
 pub(crate) fn create_queue(name: &str, attributes: &[(&str, &str)]) -> String {
     let attributes = attributes.iter();
@@ -27,13 +29,16 @@ pub(crate) fn delete_queue(queue_url: &str) -> String {
 }
 
 /// The body of `ReceiveMessage`.
-pub(crate) fn receive(queue_url: &str, max: u32, wait_seconds: u32) -> String {
-    json!({
+pub(crate) fn receive(queue_url: &str, options: &Options, wait_seconds: u32) -> String {
+    let mut body = json!({
         "QueueUrl": queue_url,
-        "MaxNumberOfMessages": max,
+        "MaxNumberOfMessages": options.batch,
         "WaitTimeSeconds": wait_seconds,
-    })
-    .to_string()
+    });
+    if options.attributes > 0 {
+        body["MessageAttributeNames"] = json!(["All"]);
+    }
+    body.to_string()
 }
 
 /// Writes the entries of one call into a JSON object, for a batch or for one message alone.
@@ -90,6 +95,12 @@ impl Entries {
         self.member(name);
         serde_json::to_writer(&mut self.out, text).expect("a vector takes everything");
         self
+    }
+
+    /// Adds a member to the entry, whose value is JSON already.
+    pub(crate) fn json(&mut self, name: &str, value: &str) {
+        self.member(name);
+        self.out.extend_from_slice(value.as_bytes());
     }
 
     fn member(&mut self, name: &str) {

@@ -40,6 +40,14 @@ fn refuses_each_flag_out_of_its_range_by_name() {
             "--batch 10 × --body-bytes 30000 exceeds the limit of 262144 bytes per request",
         ),
         ("--batch 0", "--batch must be between 1 and 1000, got 0"),
+        (
+            "--attributes 11",
+            "--attributes must be between 0 and 10, got 11",
+        ),
+        (
+            "--attributes 2 --body-bytes 104857",
+            "--batch 10 × --body-bytes 104857 exceeds the limit of 1047596 bytes per request",
+        ),
         ("--queues 0", "--queues must be between 1 and 10000, got 0"),
         (
             "--fifo --groups 0",
@@ -155,6 +163,7 @@ fn a_preload_fills_its_calls() {
     let batch = |flags| Plan::new(options(flags), 1).ok().unwrap().preload_batch();
     assert_eq!(batch("--batch 1"), 10);
     assert_eq!(batch("--batch 1 --body-bytes 300000"), 3);
+    assert_eq!(batch("--batch 1 --body-bytes 262144 --attributes 1"), 3);
     assert_eq!(batch("--batch 1 --body-bytes 1048576"), 1);
 }
 
