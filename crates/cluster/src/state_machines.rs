@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use hikyaku_metadata::{GroupKey, Metadata};
-use hikyaku_queue::{Partition, PartitionId};
+use hikyaku_queue::{Descriptor, Partition, PartitionId};
 use hikyaku_raft::{DropInBackground, Encoder, LiveRun, Machine, MachineError};
 
 use crate::ports::ApplyObserver;
@@ -33,9 +33,16 @@ pub fn group_of(partition: PartitionId) -> u64 {
     u64::from(partition.0) + 1
 }
 
-/// The state machine of a partition, and its observer.
+/// Returns the current descriptors of a partition's queues. Only a forced recovery calls it.
+type DescriptorSource = Arc<dyn Fn() -> Vec<Descriptor> + Send + Sync>;
+
+/// The state machine of a partition, its observer, and the source of lost descriptors.
 #[derive(Clone)]
-pub struct PartitionMachine(pub Partition, pub Option<Arc<dyn ApplyObserver>>);
+pub struct PartitionMachine(
+    pub Partition,
+    pub Option<Arc<dyn ApplyObserver>>,
+    pub DescriptorSource,
+);
 
 impl Machine for PartitionMachine {
     type Reply = Vec<hikyaku_queue::Outcome>;
@@ -79,7 +86,8 @@ impl Machine for PartitionMachine {
     }
 
     fn skip_lost_entries(&mut self) -> bool {
-        self.0.skip_lost_entries();
+        let descriptors = (self.2)();
+        self.0.skip_lost_entries(descriptors);
         true
     }
 }

@@ -401,26 +401,6 @@ impl RaftNode {
         recovery::outcome(recovery::continue_alone(&self.directory, order).await)
     }
 
-    /// Like [`Self::recover_replica`], with the nodes that respond.
-    ///
-    /// # Errors
-    /// Why it was not done.
-    pub async fn continue_alone(
-        &self,
-        group: u64,
-        replica: u64,
-        above_term: u64,
-    ) -> Result<(), String> {
-        let request = wire::ContinueAloneRequest {
-            group,
-            replica,
-            above_term,
-            nodes: Vec::new(),
-        };
-        self.recover_replica(request).await?;
-        Ok(())
-    }
-
     /// Stops the local replica of a group that a forced recovery has left out. It is then among the
     /// [damaged](RaftNode::damaged) ones, unless it has diverged.
     pub fn give_up_left_out(&self, group: u64) {

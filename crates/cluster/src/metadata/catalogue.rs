@@ -19,7 +19,7 @@ use hikyaku_metadata::{
     ClusterRecord, Command, FormatLevel, GroupKey, Metadata, QueueRecord, RecordChange, ReplicaId,
     Replicas, Role, TenantId, TenantRecord, Update,
 };
-use hikyaku_queue::{Descriptor, HandleSealer, QueueId};
+use hikyaku_queue::{Descriptor, HandleSealer, PartitionId, QueueId};
 use hikyaku_raft::Group;
 use hikyaku_tasks::{Mutex, RwLock};
 use tokio::sync::{mpsc, watch};
@@ -117,6 +117,16 @@ impl Catalogue {
             record.tenant != TenantId::SYSTEM && used.any(|id| partitions.contains(&id.0))
         });
         found.map(|record| record.tenant).collect()
+    }
+
+    /// The descriptors of all that may have messages on a partition. Reads every queue.
+    pub(crate) fn descriptors_on(&self, partition: PartitionId) -> Vec<Descriptor> {
+        let state = self.read();
+        let records = state.records.queues.by_key().values();
+        records
+            .filter(|record| record.descriptor.visited().any(|id| id == partition))
+            .map(|record| record.descriptor.clone())
+            .collect()
     }
 
     /// Every queue except the internal and hidden ones. For metrics.

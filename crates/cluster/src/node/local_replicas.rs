@@ -482,7 +482,12 @@ impl LocalReplicas {
             clock: Arc::clone(route.clock()) as _,
         };
         let observer = self.observer.clone();
-        let machine = move || PartitionMachine(Partition::new(partition), observer.clone());
+        let catalogue = Arc::clone(&self.view.catalogue);
+        let descriptors = move || catalogue.descriptors_on(partition);
+        let machine = move || {
+            let descriptors = Arc::new(descriptors.clone());
+            PartitionMachine(Partition::new(partition), observer.clone(), descriptors)
+        };
         let group = self.raft.open_group(spec, machine).await?;
         let parts = LeaderTaskParts {
             partition,

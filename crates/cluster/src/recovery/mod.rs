@@ -564,6 +564,10 @@ fn blocked_by(node: u64, reason: &str) -> String {
     if reason.contains("--lost") {
         return reason.to_owned();
     }
+    // That node only needs more time, and giving it up would lose the most complete replica.
+    if reason.ends_with("run the command again") {
+        return format!("node {node:016x}: {reason}");
+    }
     format!(
         "node {node:016x}: {reason}; if that persists, repair the node, or stop it and add `--lost {node:016x}`"
     )

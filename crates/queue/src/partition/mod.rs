@@ -49,6 +49,7 @@ use crate::shared::Shared;
 use crate::slice::Slice;
 use crate::slice::timers::NextWork;
 use agenda::Agenda;
+use lost_entries::AfterLoss;
 use time_of_day::TimeOfDay;
 use transfers::Transfers;
 
@@ -109,8 +110,8 @@ pub struct Partition {
     outboxes: Outboxes,
     /// See [`Partition::take_garbage`].
     garbage: Vec<Shared<Slice>>,
-    /// The number of bodies in each entry since [`Partition::skip_lost_entries`], by index. It is not in checkpoints.
-    bodies_since_loss: Option<BTreeMap<u64, u32>>,
+    /// Set by [`Partition::skip_lost_entries`]. It is not in checkpoints.
+    after_loss: Option<AfterLoss>,
 }
 
 impl Partition {
@@ -135,7 +136,7 @@ impl Partition {
             expired: Vec::new(),
             outboxes: Outboxes::default(),
             garbage: Vec::new(),
-            bodies_since_loss: None,
+            after_loss: None,
         }
     }
 
@@ -151,7 +152,7 @@ impl Partition {
             is_step,
             held,
             level,
-            mut commands,
+            commands,
         } = read_head(head)?;
         assert!(
             index > self.applied.index,
@@ -175,12 +176,12 @@ impl Partition {
         self.requests.forget_expired(self.applied.now, &mut budget);
         let bodies: usize = commands.iter().map(Command::message_count).sum();
         self.transfers = Transfers::after_bodies(bodies as u32);
-        if self.bodies_since_loss.is_some() {
-            self.adapt_to_lost_entries(&mut commands, bodies as u32);
-        }
         let mut ordinal = 0;
         let mut outcomes = Vec::with_capacity(commands.len());
-        for command in commands {
+        for mut command in commands {
+            if self.after_loss.is_some() {
+                self.adapt_to_lost_entries(&mut command, bodies as u32);
+            }
             let messages = command.message_count() as u32;
             self.transfers.command = outcomes.len();
             let mut outcome = self.apply(command, ordinal);

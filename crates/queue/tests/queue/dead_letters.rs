@@ -237,7 +237,7 @@ fn the_age_counts_from_the_move_and_leaves_out_what_is_received_again_and_again(
 #[test]
 fn behind_lost_entries_a_message_is_removed_only_by_the_name_of_its_send() {
     let (mut queue, dead) = source(QueueKind::Standard, 1);
-    queue.partition.skip_lost_entries();
+    queue.partition.skip_lost_entries(Vec::new());
     // A lost entry had this version of the descriptor.
     queue.descriptor.version += 1;
     queue.send(SECOND, &["m1", "m2"]);

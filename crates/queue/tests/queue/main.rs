@@ -20,6 +20,7 @@ mod keyed_timers;
 mod large_batches;
 mod limit_script;
 mod limits;
+mod lost_entries;
 mod memory;
 mod model;
 mod moves;

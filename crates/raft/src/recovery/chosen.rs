@@ -24,9 +24,6 @@ use crate::transport::peer_requests::PeerError;
 /// How long a node may take to list its replicas.
 const PROBE_LIMIT: Duration = Duration::from_secs(5);
 
-/// How many bytes of its bodies the replica verifies. The group is unavailable meanwhile.
-const VERIFIED_BYTES_MAX: u64 = 256 << 20;
-
 /// The replica, open or failed, that a recovery continues from.
 pub struct ChosenReplica {
     /// The group's id.
@@ -87,11 +84,13 @@ impl ChosenReplica {
         if nodes.is_empty() {
             return Ok(());
         }
-        let log = self.log.clone();
-        on_disk(self.fetcher.work, move || {
-            log.check_bodies(VERIFIED_BYTES_MAX)
-        })
-        .await?;
+        // If the command times out, the next one continues the check.
+        loop {
+            let log = self.log.clone();
+            if !on_disk(self.fetcher.work, move || log.check_more_bodies()).await? {
+                break;
+            }
+        }
         // The list of damage is bounded, so a repair may reveal more.
         let mut may_find_more = true;
         while may_find_more {

@@ -101,7 +101,7 @@ async fn within_fetch_limit<T>(fetch: BoxFuture<'_, io::Result<T>>) -> io::Resul
     let fetched = tokio::time::timeout(FETCH_LIMIT, fetch).await;
     fetched.unwrap_or_else(|_| {
         Err(io::Error::other(
-            "it is still fetching messages from the other replicas; run the command again",
+            "it is still verifying messages, or fetching them from the other replicas; run the command again",
         ))
     })
 }

@@ -228,9 +228,7 @@ async fn a_recovery_fetches_a_body_that_only_other_failed_replicas_have() {
     let entry = entries.expect("its head is intact")[0].id;
     assert!(log.read_body(entry, 0).is_err());
 
-    let node = &members[0].node;
-    let replica = node.replicas()[&1].expect("claimed");
-    node.continue_alone(1, replica, 0).await.expect("recovered");
+    members[0].recover().await;
     assert_eq!(log.read_body(entry, 0).ok(), Some(body(10)));
 }
 
@@ -248,9 +246,7 @@ async fn a_recovery_fetches_a_corrupted_body_that_nothing_has_read() {
     let entries = intact.read_entries(indexes[10]..indexes[11], usize::MAX);
     let entry = entries.expect("it is intact there")[0].id;
 
-    let node = &members[0].node;
-    let replica = node.replicas()[&1].expect("claimed");
-    node.continue_alone(1, replica, 0).await.expect("recovered");
+    members[0].recover().await;
     let log = members[0].log.group(GroupId(1));
     assert_eq!(log.read_body(entry, 0).ok(), Some(body(10)));
 }

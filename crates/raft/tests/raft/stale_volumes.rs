@@ -170,8 +170,7 @@ async fn a_diverged_replica_stays_so_across_a_restart_until_it_is_recovered() {
     let third = [it.setup.start(3, &disk).await];
     until("reported", || third[0].node.old_copies() == [1]).await;
 
-    let recovered = third[0].node.continue_alone(1, 3, 0).await;
-    recovered.expect("recovered");
+    third[0].recover().await;
     add_to(&third, 0, 1, 1).await;
     assert_eq!(total(&third[0]), 71);
     until("cleared", || third[0].node.diverged_replicas().is_empty()).await;

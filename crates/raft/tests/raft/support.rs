@@ -237,6 +237,17 @@ pub struct Member {
 }
 
 impl Member {
+    /// Makes this node's replica the only voter of group 1, with what the responding nodes have.
+    pub async fn recover(&self) {
+        let order = wire::ContinueAloneRequest {
+            group: 1,
+            replica: self.node.replicas()[&1].expect("claimed"),
+            above_term: 0,
+            nodes: Vec::new(),
+        };
+        self.node.recover_replica(order).await.expect("recovered");
+    }
+
     /// How many receives wait here for other nodes.
     pub fn parked(&self) -> usize {
         self.parked.strong_count() - 1

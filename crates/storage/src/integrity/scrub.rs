@@ -81,42 +81,41 @@ pub(crate) fn check_newest_segment(shared: &Shared, group: GroupId) -> io::Resul
     Ok(())
 }
 
-/// Reads the needed bodies of a group, segment by segment and newest first, until `bytes_max` are exceeded.
-pub(crate) fn check_bodies(shared: &Shared, group: GroupId, bytes_max: u64) -> io::Result<()> {
+/// See `GroupLog::check_more_bodies`.
+pub(crate) fn check_more_bodies(shared: &Shared, group: GroupId) -> io::Result<bool> {
     let state = shared.state();
     let Some(known) = state.groups.get(&group) else {
-        return Ok(());
+        return Ok(false);
     };
     let floor = known.floor();
     let last = known.markers.last;
+    let unchecked = state.sealed.values().find(|segment| {
+        segment.spans.contains_key(&group)
+            && known.checked_segments.get(&segment.epoch()) != Some(&last)
+    });
+    let unchecked = unchecked.cloned();
     let active = state.active.sections.get(&group).cloned();
-    let mut sealed: Vec<_> = state.sealed.values().cloned().collect();
     drop(state);
-    sealed.retain(|segment| segment.spans.contains_key(&group));
     let policy = policy(shared, group, Some(floor));
     let read_bodies = |entries: &[EntryAt]| {
-        let mut bytes = 0;
         for entry in entries.iter().filter(|entry| Some(entry.id) <= last) {
             for body in policy.surviving_bodies(entry) {
                 // A failure is recorded as damage.
                 let _ = shared.load_body(group, entry.id, body.ordinal);
-                bytes += u64::from(body.line.length).max(SECTOR);
             }
         }
-        bytes
     };
-    let mut bytes: u64 = read_bodies(&active.unwrap_or_default());
-    while bytes < bytes_max
-        && let Some(segment) = sealed.pop()
-    {
-        let section = shared.section(&segment, group)?;
-        bytes += read_bodies(
-            &section
-                .and_then(|section| section.all())
-                .unwrap_or_default(),
-        );
+    let Some(segment) = unchecked else {
+        read_bodies(&active.unwrap_or_default());
+        return Ok(false);
+    };
+    let section = shared.section(&segment, group)?;
+    let entries = section.and_then(|section| section.all());
+    read_bodies(&entries.unwrap_or_default());
+    if let Some(known) = shared.state().groups.get_mut(&group) {
+        known.checked_segments.insert(segment.epoch(), last);
     }
-    Ok(())
+    Ok(true)
 }
 
 fn segment_from(shared: &Shared, epoch: u64) -> Option<Arc<Segment>> {

@@ -400,9 +400,10 @@ impl GroupLog {
         scrub::check_newest_segment(self.shared(), self.id)
     }
 
-    /// Records the damage in the group's needed bodies, newest first, until about `bytes_max` have been read. Blocks.
-    pub fn check_bodies(&self, bytes_max: u64) -> io::Result<()> {
-        scrub::check_bodies(self.shared(), self.id, bytes_max)
+    /// Records the damage in the group's needed bodies of one more segment. Returns whether segments are left. The check
+    /// starts over when the group's last entry changes. Blocks.
+    pub fn check_more_bodies(&self) -> io::Result<bool> {
+        scrub::check_more_bodies(self.shared(), self.id)
     }
 
     /// The bodies that are known to be damaged, and those that the newest checkpoint names and no segment holds. Blocks.

@@ -69,6 +69,8 @@ pub(crate) struct Group {
     pub(crate) unrepairable: Option<u64>,
     /// Set while an install needs the space of the bodies that its snapshot does not name.
     pub(crate) release: Option<Arc<Release>>,
+    /// The epochs of the segments that a forced recovery has checked, each with the group's last entry at that time.
+    pub(crate) checked_segments: BTreeMap<u64, Option<LogId>>,
 }
 
 /// A snapshot that decides which bodies of a group's purged entries are kept, in place of the oldest checkpoint.

@@ -126,6 +126,17 @@ fn stranded_entries_stay_readable_after_a_compaction_and_a_restart() {
 }
 
 #[test]
+fn a_check_of_bodies_keeps_its_progress_until_the_log_grows() {
+    let sim = filled();
+    let check = || sim.log.group(GROUP).check_more_bodies().unwrap();
+    assert!(check());
+    assert!((0..10).any(|_| !check()));
+    assert!(!check());
+    append(&sim, 10..11);
+    assert!(check());
+}
+
+#[test]
 fn entries_behind_zeroed_sectors_are_reported_as_stranded() {
     let disk = filled().close();
     let path = newest_segment(&disk);
