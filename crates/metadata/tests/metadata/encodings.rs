@@ -148,10 +148,12 @@ fn commands_and_answers_of_the_format_level_and_the_time_of_day() {
     let commands = [
         Command::RaiseFormats(raise),
         Command::SetTimeOfDay(SetTimeOfDay { offset_ms: -2 }),
+        crate::fixtures::hold_outage(3),
     ];
     let written = [
         "01 01000000000000000000000000000000 0200000000000000 1b 02000000 01000000 0600000000000000",
         "01 01000000000000000000000000000000 0200000000000000 1c feffffffffffffff",
+        "01 01000000000000000000000000000000 0200000000000000 4f 0300000000000000 0000000000000000 01",
     ];
     for (command, written) in commands.into_iter().zip(written) {
         let asked = envelope(1, 2, command);

@@ -37,3 +37,13 @@ pub fn envelope(id: u128, not_after: u64, command: Command) -> Envelope {
         command,
     }
 }
+
+/// Holds an outage of this length. A length of 0 ends the hold.
+pub fn hold_outage(length_ms: u64) -> Command {
+    let held = hikyaku_queue::HeldTime {
+        ahead_ms: length_ms.cast_signed(),
+        step_ms: 0,
+        has_outage: length_ms > 0,
+    };
+    Command::SetHeldTime(hikyaku_metadata::SetHeldTime { held })
+}
