@@ -9,7 +9,7 @@ use hikyaku_metadata::{
 use hikyaku_queue::QueueId;
 
 use crate::encodings::hex;
-use crate::fixtures::{envelope, tenant};
+use crate::fixtures::{envelope, hold_outage, tenant};
 use crate::harness::{Cluster, SECOND};
 use crate::tenant_settings::{at_level, run};
 use crate::topics::copy;
@@ -39,7 +39,11 @@ fn remove_target(id: &str) -> Command {
 
 /// With the target `t`.
 fn with_rule() -> Cluster {
-    let mut cluster = at_level(LEVEL);
+    with_rule_at(LEVEL)
+}
+
+fn with_rule_at(level: FormatLevel) -> Cluster {
+    let mut cluster = at_level(level);
     run(
         &mut cluster,
         CreateSource::new(SourceKind::Bus, tenant(0), "orders"),
@@ -135,4 +139,25 @@ fn the_command_with_a_record_is_pinned() {
         hex(&envelope(1, 2, command).encode()),
         include_str!("grants.hex").trim_end()
     );
+}
+
+#[test]
+fn dropped_records_with_a_future_date_hide_no_later_revocation() {
+    let churn = |number: usize| {
+        let id = number.to_string();
+        [put_target(&id, ""), remove_target(&id)]
+    };
+    let forgotten_until_ms = |cluster: &Cluster| {
+        copy(&cluster.metadata, FormatLevel::LATEST).forgotten_until_ms(tenant(0))
+    };
+    let mut cluster = with_rule_at(FormatLevel::LATEST);
+    cluster.ask(2 * SECOND, hold_outage(2_000 * SECOND));
+    let numbers: Vec<usize> = (0..=FORMER_GRANTS_PER_TENANT_MAX).collect();
+    for chunk in numbers.chunks(1_000) {
+        cluster.ask_all(3 * SECOND, chunk.iter().copied().flat_map(churn).collect());
+    }
+    cluster.ask(4 * SECOND, hold_outage(0));
+    assert_eq!(forgotten_until_ms(&cluster), Some(4 * SECOND));
+    cluster.ask(5 * SECOND, remove_target("t"));
+    assert_eq!(forgotten_until_ms(&cluster), Some(5 * SECOND));
 }

@@ -6,14 +6,14 @@ use hikyaku_metadata::IdentityChange::{
 };
 use hikyaku_metadata::IdentityError as Error;
 use hikyaku_metadata::{
-    Change, ChangeError, Command, Conditional, CreateTenant, FormatLevel, IamRoleKey,
+    Change, ChangeError, Command, Conditional, CreateTenant, FormatLevel, Grant, IamRoleKey,
     IamRoleRecord, IamRoleSettings, IdentityChange, Inheritable, IssuerRecord, IssuerSettings,
     KeySource, ProvenanceRecord, RecordKey, Reply, Resource, RestoreError, RestoreIdentity,
     SetTenantState, TenantState,
 };
 
 use crate::encodings::hex;
-use crate::fixtures::{envelope, tenant};
+use crate::fixtures::{envelope, hold_outage, tenant};
 use crate::harness::{Cluster, SECOND};
 use crate::tenant_settings::{at_level, run};
 use crate::topics::copy;
@@ -377,4 +377,19 @@ fn the_formats_are_pinned() {
         ));
     }
     assert_eq!(lines.join("\n"), include_str!("identities.hex").trim_end());
+}
+
+#[test]
+fn the_deletion_of_a_role_does_not_rank_before_changes_that_wrong_clocks_dated() {
+    let mut cluster = with_role_at(FormatLevel::LATEST);
+    let grant = Grant::IamRole(role(&cluster).into());
+    let other = IamRoleKey::new(tenant(1), "other");
+    cluster.ask(SECOND, hold_outage(2_000 * SECOND));
+    apply(&mut cluster, put_role(other.clone(), 3, |_| {})).unwrap();
+    apply(&mut cluster, DeleteRole { key: other }).unwrap();
+    cluster.ask(SECOND, hold_outage(0));
+    apply(&mut cluster, DeleteRole { key: key() }).unwrap();
+    let records = copy(&cluster.metadata, FormatLevel::LATEST);
+    let deleted_at_ms = records.grants[&grant.key()].version.changed_at_ms();
+    assert_eq!(deleted_at_ms, Some(2_001 * SECOND));
 }

@@ -9,6 +9,7 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{HeldTime, QueueId, SubscriptionId};
 
+use crate::fixtures::hold_outage;
 use crate::harness::{Cluster, SECOND, create};
 use crate::tenant_settings::at_level;
 use crate::topics::{self, copy};
@@ -471,4 +472,42 @@ fn a_revocation_during_a_held_outage_ranks_after_the_lost_changes() {
     assert_eq!(changed_at_ms(&image), Some(2_003 * SECOND));
     let reopened = hikyaku_metadata::Metadata::decode(&image.metadata.encode()).unwrap();
     assert_eq!(reopened.held_time(), held);
+}
+
+#[test]
+fn namesakes_keep_their_order_during_and_after_a_held_outage() {
+    let mut cluster = at_level(FormatLevel::LATEST);
+    cluster.ask(SECOND, hold_outage(2_000 * SECOND));
+    cluster.create(2 * SECOND, "q");
+    assert_eq!(cluster.record(QUEUE).created_at_ms, 2_002 * SECOND);
+    cluster.ask(3 * SECOND, hold_outage(0));
+    cluster.delete(4 * SECOND, QUEUE);
+    cluster.create(100 * SECOND, "q");
+    assert_eq!(cluster.record(NAMESAKE).created_at_ms, 2_002 * SECOND + 1);
+}
+
+#[test]
+fn a_subscribe_that_wrong_clocks_dated_does_not_outlast_its_topic() {
+    let record = topics::subscription(QUEUE, 1);
+    let key = record.key;
+    let [mut lost, mut cluster] = [(); 2].map(|()| {
+        let mut cluster = at_level(FormatLevel::LATEST);
+        cluster.ask(SECOND, topics::create("t", None));
+        cluster.ask(SECOND, topics::subscribe(record.clone()));
+        let repeat = ChangeSubscription {
+            key,
+            revision: copy(&cluster.metadata, FormatLevel::LATEST).subscriptions[&key].revision,
+            change: SubscriptionChange::Repeat,
+        };
+        cluster.ask_all(
+            2 * SECOND,
+            vec![hold_outage(2_000 * SECOND), repeat.into(), hold_outage(0)],
+        );
+        cluster
+    });
+    lost.delete(3 * SECOND, QUEUE);
+    lost.ask(100 * SECOND, topics::create("t", None));
+    cluster.ask_all(200 * SECOND, plan(&lost, &cluster));
+    let records = copy(&cluster.metadata, FormatLevel::LATEST);
+    assert!(records.subscriptions.get(&key).is_none());
 }

@@ -237,3 +237,51 @@ fn a_held_outage_ages_only_what_was_sent_before_it() {
         }
     }
 }
+
+fn hold_outage(queue: &mut Queue, now: u64, length_ms: u64) {
+    let held = HeldTime {
+        ahead_ms: length_ms.cast_signed(),
+        step_ms: 0,
+        has_outage: length_ms > 0,
+    };
+    queue.hold(now, 0, held);
+    queue.reopen();
+}
+
+/// Puts a timer whose first tick is two days after the start.
+fn put_distant_timer(queue: &mut Queue, now: u64) {
+    let puts = PutTimers {
+        timers: vec![timer_at("a", START + 2 * DAY)],
+        timers_max: None,
+    };
+    queue.apply(now, Operation::PutTimers(puts));
+}
+
+fn corrected_start_ms(queue: &Queue, written_ms: u64) -> Option<u64> {
+    let timer = queue.partition.timer(QUEUE, "a").unwrap();
+    timer.next.unwrap().corrected_start_ms(written_ms)
+}
+
+#[test]
+fn a_put_that_is_under_way_at_a_correction_is_corrected_too() {
+    let mut queue = queue_at(FormatLevel::LATEST);
+    hold_outage(&mut queue, START, DAY);
+    hold_outage(&mut queue, START + 1, 0);
+    put_distant_timer(&mut queue, START + 2);
+    assert_eq!(corrected_start_ms(&queue, START + DAY), Some(START));
+    // A date from the corrected clocks can be a little ahead of the partition's time.
+    assert_eq!(corrected_start_ms(&queue, START + 200), Some(START + 200));
+
+    put_distant_timer(&mut queue, START + HOUR);
+    assert_eq!(corrected_start_ms(&queue, START + HOUR), None);
+}
+
+#[test]
+fn a_correction_that_leaves_a_real_outage_skips_no_tick_of_the_hold() {
+    let mut queue = queue_at(FormatLevel::LATEST);
+    hold_outage(&mut queue, START, DAY);
+    put_distant_timer(&mut queue, START);
+    hold_outage(&mut queue, START + MINUTE, HOUR);
+    queue.hold(START + 11 * MINUTE, HOUR.cast_signed(), HeldTime::default());
+    assert_eq!(corrected_start_ms(&queue, START + DAY), Some(START + HOUR));
+}

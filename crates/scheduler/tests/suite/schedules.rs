@@ -178,3 +178,13 @@ fn temporary_failures_have_the_errors_that_sdks_retry() {
         assert_eq!((shape.name, shape.status), (name, status));
     }
 }
+
+#[test]
+fn an_updated_rate_does_not_wait_for_an_origin_from_wrong_clocks() {
+    let schedule = Schedule {
+        origin_ms: Some(NOW + 550 * MINUTE),
+        ..schedule("rate(1 hour)")
+    };
+    let first = timetable(&schedule, "s").first(NOW, None);
+    assert_eq!(minutes_from_now(first), Some(10));
+}
