@@ -6,7 +6,7 @@
 //! *effective time* includes the outage, and dates what is written, because a correction of the clocks can move a date back.
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::coded::Coded;
+use crate::coded::{Coded, fields};
 
 /// A smaller change of the time of day is no step, in ms. It arises when a clock is first synchronized, or a virtual machine
 /// was paused.
@@ -33,6 +33,17 @@ impl HeldTime {
         }
     }
 }
+
+/// A fall of the effective time, because the wall clocks were corrected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ClockCorrection {
+    /// The log time of its entry.
+    pub logged_at: u64,
+    /// How far the clocks were ahead.
+    pub error_ms: u64,
+}
+
+fields! { ClockCorrection { logged_at, error_ms } }
 
 /// An outage that a partition holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

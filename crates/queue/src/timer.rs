@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
+use crate::held_time::STEP_MS_MAX;
 use crate::ids::Name;
 
 /// The scheduled times of the ticks that only remove their timer. They require [`crate::Feature::TimerEndings`].
@@ -238,15 +239,34 @@ impl Tick {
         }
     }
 
+    /// `None` unless this is a correction.
+    fn clock_error_ms(self) -> Option<u64> {
+        self.at_ms
+            .checked_sub(CORRECTION_MS)
+            .filter(|error_ms| *error_ms <= CLOCK_ERROR_MS_MAX)
+    }
+
+    /// The tick that this correction gives to an enabled timer. A tick that is about to fire stays.
+    pub(crate) fn applied_to(self, next: Option<Self>) -> Self {
+        let Some(next) = next else {
+            return self;
+        };
+        if let Some((first_ms, second_ms)) = next.clock_error_ms().zip(self.clock_error_ms()) {
+            return Self::correction(next.due_ms.min(self.due_ms), first_ms + second_ms);
+        }
+        if next.at_ms <= self.due_ms.saturating_add(STEP_MS_MAX) || next.is_tombstone() {
+            next
+        } else {
+            self
+        }
+    }
+
     /// If this is a correction, the time from which a definition with the date `written_ms` has ticks.
     pub fn corrected_start_ms(self, written_ms: u64) -> Option<u64> {
-        let error_ms = self
-            .at_ms
-            .checked_sub(CORRECTION_MS)
-            .filter(|error_ms| *error_ms <= CLOCK_ERROR_MS_MAX)?;
-        if written_ms <= self.due_ms {
+        let error_ms = self.clock_error_ms()?;
+        if written_ms <= self.due_ms.saturating_add(STEP_MS_MAX) {
             // The date was right, so no earlier tick is missing.
-            return Some(self.due_ms);
+            return Some(self.due_ms.max(written_ms));
         }
         Some(written_ms.saturating_sub(error_ms).min(self.due_ms))
     }

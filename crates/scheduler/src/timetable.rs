@@ -68,6 +68,10 @@ impl Timetable {
     /// The first tick of a schedule that is written now. It is later than the last one that fired under its name.
     #[must_use]
     pub fn first(&self, now_ms: u64, last_fired_ms: Option<u64>) -> Option<Tick> {
+        if self.earliest_ms < self.start_ms && now_ms < self.start_ms {
+            // The rate has no start date, and clocks that were ahead have set its origin.
+            return self.after(now_ms.max(last_fired_ms.unwrap_or(0)));
+        }
         let is_starting = now_ms.saturating_sub(self.start_ms) < START_GRACE_MS;
         let after_ms = match is_starting || self.expression.is_one_time() {
             true => 0,

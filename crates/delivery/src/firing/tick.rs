@@ -90,12 +90,7 @@ impl<'a> DueTick<'a> {
             return Ok(Self::silent(name, AfterTick::Delete));
         }
         if let Some(start_ms) = tick.corrected_start_ms(schedule.modified_ms) {
-            // Without a start date, the first tick of a rate would be at the wrong date of the schedule.
-            let first = if schedule.start_ms.is_some() || schedule.is_one_time() {
-                timetable.first(start_ms, stored.timer.last_tick_ms)
-            } else {
-                timetable.after(start_ms)
-            };
+            let first = timetable.first(start_ms, stored.timer.last_tick_ms);
             let next = tick_or_removal(node, &schedule, true, first);
             return Ok(Self::silent(name, AfterTick::Reschedule { next }));
         }
@@ -144,7 +139,11 @@ impl<'a> DueTick<'a> {
         let tick_after = rule_timers::ticks_of(schedule);
         // The wall clocks were set back.
         if tick_ms > now_ms {
-            let start_ms = tick.corrected_start_ms(schedule.since_ms).unwrap_or(now_ms);
+            let start_ms = tick
+                .corrected_start_ms(schedule.since_ms)
+                .map_or(now_ms, |start_ms| {
+                    start_ms.max(stored.timer.last_tick_ms.unwrap_or(0))
+                });
             return Some(Self::silent(
                 name,
                 AfterTick::Reschedule {

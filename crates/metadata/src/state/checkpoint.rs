@@ -55,6 +55,7 @@ impl ClusterState {
         }
         if self.formats.supports(Feature::EffectiveTime) {
             self.held_time.write(&mut writer);
+            self.latest_change_ms.write(&mut writer);
         }
         writer
     }
@@ -93,6 +94,7 @@ impl ClusterState {
         }
         if state.formats.supports(Feature::EffectiveTime) {
             state.held_time = Coded::read(&mut reader)?;
+            state.latest_change_ms = Coded::read(&mut reader)?;
         }
         Ok((state, reader))
     }

@@ -3,13 +3,14 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use hikyaku_queue::Feature;
+use hikyaku_queue::{Feature, STEP_MS_MAX};
 
 use super::ClusterState;
 use crate::catalogue::table::Removal;
 use crate::grant::{Grant, GrantKind};
 use crate::record::grant::{GrantKey, GrantRecord, GrantVersion, Standing};
 use crate::record::hidden::QueueRole;
+use crate::record::queue::QueueRecord;
 
 impl ClusterState {
     /// Compares the records that were replaced since the last call with those that replaced them. So no command can forget it.
@@ -61,7 +62,12 @@ impl ClusterState {
                 self.remove_grant_record(subscription.repetition_key());
             }
             if !grant.kind().is_part() && self.records.has_parent(grant.parent()) {
-                self.record_change(key, grant.terms(), Standing::Revoked);
+                self.record_change_at(
+                    key,
+                    grant.terms(),
+                    Standing::Revoked,
+                    self.removal_date(&grant),
+                );
             } else if let Some(record) = self.records.grants.get(&key)
                 && !matches!(record.standing, Standing::Orphaned(_))
             {
@@ -87,6 +93,8 @@ impl ClusterState {
                 let is_telling = |name_key: &GrantKey| {
                     !queue.settings.policy.is_empty()
                         || has_record(&grant.key())
+                        || (self.formats.supports(Feature::EffectiveTime)
+                            && queue.created_at_ms > self.time_of_day())
                         || (self.formats.supports(Feature::BlankNamesakes)
                             && (grant.terms() != 0 || has_record(name_key)))
                 };
@@ -117,7 +125,7 @@ impl ClusterState {
         if self.formats.supports(Feature::TagRecords) {
             let known = self.records.grants.get(&key);
             let mut version = known.map(|known| known.version.clone()).unwrap_or_default();
-            version.advance(self.cluster_id(), self.effective_time());
+            version.advance(self.cluster_id(), self.removal_date(grant));
             version.mark_secondary();
             self.put_grant_record(GrantRecord {
                 key,
@@ -131,11 +139,20 @@ impl ClusterState {
 
     /// `base` has the terms before the change.
     pub(crate) fn record_change(&mut self, key: GrantKey, base: u64, standing: Standing) {
+        self.record_change_at(key, base, standing, self.effective_time());
+    }
+
+    fn record_change_at(&mut self, key: GrantKey, base: u64, standing: Standing, at_ms: u64) {
         let known = self.records.grants.get(&key);
         let (mut version, base) = known.map_or((GrantVersion::default(), base), |known| {
             (known.version.clone(), known.base)
         });
-        version.advance(self.cluster_id(), self.effective_time());
+        version.advance(self.cluster_id(), at_ms);
+        if self.formats.supports(Feature::EffectiveTime) {
+            self.latest_change_ms = self
+                .latest_change_ms
+                .max(version.changed_at_ms().unwrap_or(0));
+        }
         self.put_grant_record(GrantRecord {
             key,
             version,
@@ -183,14 +200,77 @@ impl ClusterState {
                 .version
                 .changed_at_ms()
                 .max(known.and_then(|known| known.version.changed_at_ms()));
-            self.put_grant_record(GrantRecord {
-                key,
-                version: GrantVersion::at(self.cluster_id(), until_ms.unwrap_or(0)),
-                base: 0,
-                standing: Standing::Held,
-                revision: 0,
-            });
+            self.put_forgotten_date(key, until_ms.unwrap_or(0));
         }
+    }
+
+    /// A date in the future becomes the present. Otherwise a rollback would take later revocations for dropped ones.
+    fn put_forgotten_date(&mut self, key: GrantKey, mut until_ms: u64) {
+        if self.is_misdated(until_ms) {
+            until_ms = self.effective_time();
+        }
+        self.put_grant_record(GrantRecord {
+            key,
+            version: GrantVersion::at(self.cluster_id(), until_ms),
+            base: 0,
+            standing: Standing::Held,
+            revision: 0,
+        });
+    }
+
+    /// After a correction of the clocks, moves back the dates up to which records were dropped.
+    pub(crate) fn correct_forgotten_dates(&mut self) {
+        let misdated: Vec<GrantKey> = self
+            .records
+            .grants
+            .values()
+            .filter(|record| self.is_misdated(record.version.changed_at_ms().unwrap_or(0)))
+            .map(|record| record.key)
+            .collect();
+        for key in misdated {
+            if key == GrantKey::of_forgotten(key.owner)
+                || key == GrantKey::of_forgotten_secondary(key.owner)
+            {
+                self.put_forgotten_date(key, self.effective_time());
+            }
+        }
+    }
+
+    /// Whether a date is from clocks that were ahead.
+    fn is_misdated(&self, at_ms: u64) -> bool {
+        self.formats.supports(Feature::EffectiveTime)
+            && at_ms > self.effective_time().saturating_add(STEP_MS_MAX)
+    }
+
+    /// A removal must not rank before the earlier changes that it is compared with.
+    /// For a role those are changes of policies, and for a subscription they are repetitions of `Subscribe`.
+    fn removal_date(&self, grant: &Grant) -> u64 {
+        let earlier_ms = match grant {
+            Grant::IamRole(_) => Some(self.latest_change_ms),
+            Grant::Subscription(subscription) => self.records.repeated_at_ms(subscription),
+            _ => None,
+        };
+        earlier_ms
+            .filter(|at_ms| self.is_misdated(*at_ms))
+            .unwrap_or_else(|| self.effective_time())
+    }
+
+    /// Restores and rollbacks order namesakes by their creation. So a new queue gets the effective time, which follows
+    /// the namesakes that older disk images lack. It also follows a namesake that wrong clocks have dated in the future.
+    pub(crate) fn date_after_namesakes(&self, queue: &mut QueueRecord) {
+        if !self.formats.supports(Feature::EffectiveTime) {
+            return;
+        }
+        for grant in Grant::of_queue(&Arc::new(queue.clone())) {
+            queue.created_at_ms = queue.created_at_ms.max(self.effective_time());
+            if let Some(key) = grant.name_key()
+                && let Some(namesake) = self.records.grants.get(&key)
+                && namesake.base > queue.created_at_ms
+            {
+                queue.created_at_ms = namesake.base.saturating_add(1);
+            }
+        }
+        queue.modified_at_ms = queue.created_at_ms;
     }
 
     fn cluster_id(&self) -> u128 {

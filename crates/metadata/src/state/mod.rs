@@ -68,6 +68,8 @@ pub struct ClusterState {
     /// The time of day minus `now`, in ms; 0 up to the first entry that says it.
     pub(crate) day_offset_ms: i64,
     pub(crate) held_time: HeldTime,
+    /// The latest date that a change of a grant has got, in ms since the epoch; 0 below the level of the effective time.
+    pub(crate) latest_change_ms: u64,
     pub(crate) tenants: Tenants,
     pub(crate) subscription_index: SubscriptionIndex,
     pub(crate) rule_totals: RuleTotals,
@@ -126,6 +128,7 @@ impl ClusterState {
             formats: FormatLevel::FIRST,
             day_offset_ms: 0,
             held_time: HeldTime::default(),
+            latest_change_ms: 0,
             tenants: Tenants::default(),
             subscription_index: SubscriptionIndex::default(),
             rule_totals: RuleTotals::default(),

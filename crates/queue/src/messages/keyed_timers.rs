@@ -6,7 +6,6 @@ use std::sync::Arc;
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
-use crate::held_time::STEP_MS_MAX;
 use crate::ids::PackedName;
 use crate::messages::live_run::{LiveRun, collect_sorted};
 use crate::shared::SharedMap;
@@ -132,15 +131,11 @@ impl KeyedTimers {
 
     /// Gives a [`Tick::correction`] to the timers that were put from an entry on, unless they are about to fire.
     pub fn correct(&mut self, first_index: u64, correction: Tick) {
-        let soon_ms = correction.due_ms.saturating_add(STEP_MS_MAX);
         for (key, packed) in self.by_key.clone().iter() {
-            let keeps_tick =
-                packed.has_next && (packed.next.at_ms <= soon_ms || packed.next.is_tombstone());
-            if packed.is_enabled && packed.version.index() >= first_index && !keeps_tick {
-                self.insert(Timer {
-                    next: Some(correction),
-                    ..packed.unpack(key)
-                });
+            if packed.is_enabled && packed.version.index() >= first_index {
+                let mut timer = packed.unpack(key);
+                timer.next = Some(correction.applied_to(timer.next));
+                self.insert(timer);
             }
         }
     }

@@ -139,6 +139,9 @@ impl Partition {
             self.held_time.write(&mut writer);
             self.resumed_at_index.write(&mut writer);
         }
+        if self.format_level().supports(Feature::EffectiveTime) {
+            self.last_correction.write(&mut writer);
+        }
         if self.format_level().supports(Feature::Topics) {
             self.outboxes.write(&mut writer);
         }
@@ -212,6 +215,9 @@ impl Partition {
         if partition.format_level().supports(Feature::HeldOutages) {
             partition.held_time = Coded::read(&mut reader, "held time")?;
             partition.resumed_at_index = Coded::read(&mut reader, "end of an outage")?;
+        }
+        if partition.format_level().supports(Feature::EffectiveTime) {
+            partition.last_correction = Coded::read(&mut reader, "correction of the clocks")?;
         }
         if partition.format_level().supports(Feature::Topics) {
             partition.outboxes = Outboxes::read(&mut reader)?;

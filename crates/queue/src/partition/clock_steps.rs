@@ -6,13 +6,16 @@
 
 use super::Partition;
 use crate::format::Feature;
-use crate::held_time::{HeldOutage, HeldTime, STEP_MS_MAX, shortest_outage_ms};
+use crate::held_time::{ClockCorrection, HeldOutage, HeldTime, STEP_MS_MAX, shortest_outage_ms};
 use crate::ids::QueueId;
 use crate::slice::option_state::OptionState;
 use crate::timer::Tick;
 
 /// After a shorter step back, keyed timers wait for the time of their next tick, so that none fires twice. In ms.
 const TICK_WAIT_MS_MAX: u64 = 15 * 60 * 1_000;
+
+/// How long after a correction a put can still carry a tick from the wrong clocks, in ms. It exceeds the deadlines of a read and a put.
+const LATE_PUT_MS_MAX: u64 = 120_000;
 
 impl Partition {
     /// What the leader held at the last entry.
@@ -33,15 +36,39 @@ impl Partition {
 
     /// `previous_day_ms` is the time of day before this entry has changed it.
     pub(super) fn set_held_time(&mut self, held: HeldTime, previous_day_ms: u64) {
-        if let Some(outage) = self.held_outage().filter(|_| held.outage_ms() == 0) {
-            let day_ms = self.moment().day_ms;
-            let effective_ms = previous_day_ms.saturating_add(outage.length_ms);
-            let correction = Tick::correction(day_ms, effective_ms.saturating_sub(day_ms));
-            self.change_option_states(|state| state.timers.correct(outage.first_index, correction));
+        if let Some(outage) = self.held_outage() {
+            let effective_ms = self.moment().day_ms.saturating_add(held.outage_ms());
+            let error_ms = previous_day_ms
+                .saturating_add(outage.length_ms)
+                .saturating_sub(effective_ms);
+            let is_corrected = error_ms > STEP_MS_MAX;
+            if is_corrected {
+                self.last_correction = Some(ClockCorrection {
+                    logged_at: self.applied.now,
+                    error_ms,
+                });
+            }
+            if is_corrected || held.outage_ms() == 0 {
+                let correction = Tick::correction(effective_ms, error_ms);
+                self.change_option_states(|state| {
+                    state.timers.correct(outage.first_index, correction);
+                });
+            }
         }
         let index = self.resumed_at_index.unwrap_or(self.applied.index);
         self.resumed_at_index = held.has_outage.then_some(index);
         self.held_time = held;
+    }
+
+    /// The correction for a timer that is put now, if its tick may have been computed before the clocks were corrected.
+    pub(super) fn late_correction(&self) -> Option<Tick> {
+        let last = self.last_correction?;
+        let effective_ms = self
+            .moment()
+            .day_ms
+            .saturating_add(self.held_time.outage_ms());
+        (self.applied.now.saturating_sub(last.logged_at) <= LATE_PUT_MS_MAX)
+            .then(|| Tick::correction(effective_ms, last.error_ms))
     }
 
     pub(super) fn set_time_of_day(&mut self, offset_ms: i64, is_step: bool) {

@@ -4,7 +4,9 @@ use super::Partition;
 use crate::ids::{Name, QueueId};
 use crate::messages::keyed_timers::KeyedTimers;
 use crate::reply::Reply;
-use crate::timer::{PutTimer, PutTimers, Timer, TimerCondition, TimerError, TimerPage, TimerQuery};
+use crate::timer::{
+    PutTimer, PutTimers, Tick, Timer, TimerCondition, TimerError, TimerPage, TimerQuery,
+};
 
 impl Partition {
     /// The queues that have a tick to fire, by the wall-clock time at which their first one is due. A queue that a restore has
@@ -60,10 +62,17 @@ impl Partition {
         if !self.use_slice(queue).descriptor.spread.contains(&partition) {
             return Reply::TakesNoSends;
         }
+        let correction = self.late_correction();
         let timers = self.keyed_timers_mut(queue);
-        let results = (first_ordinal..)
-            .zip(&puts.timers)
-            .map(|(ordinal, put)| put_timer(timers, put, Name { index, ordinal }, puts.timers_max));
+        let results = (first_ordinal..).zip(&puts.timers).map(|(ordinal, put)| {
+            put_timer(
+                timers,
+                put,
+                Name { index, ordinal },
+                puts.timers_max,
+                correction,
+            )
+        });
         Reply::TimersChanged(results.collect())
     }
 
@@ -86,6 +95,7 @@ fn put_timer(
     put: &PutTimer,
     version: Name,
     timers_max: Option<u64>,
+    correction: Option<Tick>,
 ) -> Result<(), TimerError> {
     let existing = timers.get(&put.key);
     let occupant = existing
@@ -105,7 +115,10 @@ fn put_timer(
         version,
         size_bytes: put.size_bytes,
         is_enabled: put.is_enabled,
-        next: put.next,
+        next: match correction {
+            Some(correction) if put.is_enabled => Some(correction.applied_to(put.next)),
+            _ => put.next,
+        },
         last_tick_ms: last_tick_ms.max(put.last_tick_ms),
         skipped,
     });

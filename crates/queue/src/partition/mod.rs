@@ -38,7 +38,7 @@ use crate::codec::DecodeError;
 use crate::command::{Command, Head, Operation, read_head};
 use crate::descriptor::{Descriptor, QueueState};
 use crate::format::{Feature, FormatLevel};
-use crate::held_time::HeldTime;
+use crate::held_time::{ClockCorrection, HeldTime};
 use crate::ids::{FIRST_EPOCH, INDEX_LIMIT, PartitionId, QueueId, RequestId};
 use crate::messages::scheduled::Moment;
 use crate::operation::{self, context::Context};
@@ -94,6 +94,7 @@ pub struct Partition {
     held_time: HeldTime,
     /// The index of the first entry after an outage, while that outage is held.
     resumed_at_index: Option<u64>,
+    last_correction: Option<ClockCorrection>,
     /// The highest level that an entry has carried; `None` below [`Feature::PartitionLevel`].
     logged_level: Option<FormatLevel>,
     requests: Requests,
@@ -125,6 +126,7 @@ impl Partition {
             net_step_ms: None,
             held_time: HeldTime::default(),
             resumed_at_index: None,
+            last_correction: None,
             logged_level: None,
             requests: Requests::default(),
             slices: BTreeMap::new(),

@@ -11,7 +11,7 @@ use super::call::Call;
 use super::errors::of_call;
 
 /// How far the clock of a client may be ahead, in ms.
-const CLOCK_SKEW_MS: u64 = 60_000;
+pub(super) const CLOCK_SKEW_MS: u64 = 60_000;
 
 /// Two replays that are ordered within this time count as concurrent, in ms.
 const CONCURRENT_MS: u64 = 1_000;

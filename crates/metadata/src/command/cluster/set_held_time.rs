@@ -19,6 +19,7 @@ impl SetHeldTime {
         let previous = std::mem::replace(&mut state.held_time, self.held);
         if self.held.outage_ms() < previous.outage_ms() {
             state.correct_tenant_histories();
+            state.correct_forgotten_dates();
         }
     }
 }

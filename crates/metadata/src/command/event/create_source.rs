@@ -80,7 +80,8 @@ impl CreateSource {
             attributes,
             tags: self.tags,
         };
-        let record = create.place(spread_width.unwrap_or(1), Hint::NONE, state);
+        let mut record = create.place(spread_width.unwrap_or(1), Hint::NONE, state);
+        state.date_after_namesakes(&mut record);
         let source = record.descriptor.id;
         state.add(record);
         Ok(source)

@@ -165,7 +165,8 @@ impl CreateQueue {
         {
             return Err(CreateQueueError::TooManyQueues { limit });
         }
-        let record = self.place(width, hint, state);
+        let mut record = self.place(width, hint, state);
+        state.date_after_namesakes(&mut record);
         let queue = record.descriptor.id;
         state.add(record);
         Ok(Created {
