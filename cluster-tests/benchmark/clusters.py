@@ -19,6 +19,7 @@ from processes import (
     Command,
     Server,
     are_listening,
+    flush_environment,
     free_ports,
     read_lines,
     require,
@@ -95,12 +96,7 @@ class Cluster(ABC):
 
     def start_server(self, name: str, command: Command, environment: dict[str, str]) -> None:
         log, counter = self.directory / f"{name}.log", self.directory / f"{name}.flushes"
-        counter.write_bytes(bytes(8))
-        preload = {
-            "LD_PRELOAD": str(self.tools.flush_library),
-            "FLUSH_COUNT_FILE": str(counter),
-            "FLUSH_DELAY_NS": str(self.flush_delay_ms * 1_000_000),
-        }
+        preload = flush_environment(self.tools.flush_library, counter, self.flush_delay_ms)
         with log.open("wb") as output:
             process = self.stack.enter_context(spawn(command, output, environment | preload, self.directory))
         self.servers.append(Server(process, log, counter))
@@ -113,7 +109,7 @@ class Hikyaku(Cluster):
     def start(self) -> str:
         self.router_port, admin_port, *ports = free_ports(2 + 2 * NODES)
         self.admin = admin = f"127.0.0.1:{admin_port}"
-        peers = [f"127.0.0.1:{port}" for port in ports[NODES:]]
+        peers = [f"127.0.0.1:{port}" for port in self.advertised_ports(ports[NODES:])]
         self.node_ports = ports[:NODES]
         self.server_command: Command = [self.tools.hikyaku, "server", "--cluster-peers", ",".join(peers)]
         for node, peer in enumerate(peers):
@@ -121,6 +117,8 @@ class Hikyaku(Cluster):
                 "--listen",
                 f"127.0.0.1:{ports[node]}",
                 "--cluster-peer-listen",
+                f"127.0.0.1:{ports[NODES + node]}",
+                "--cluster-advertise",
                 peer,
                 *self.security_flags(is_router=False),
             ]
@@ -132,6 +130,14 @@ class Hikyaku(Cluster):
         time.sleep(LEADER_BALANCING_SECONDS)
         build = json.loads(self.administer("version", "--output", "json"))
         return f"{build['version']} (commit `{build['commit'] or 'unknown'}`)"
+
+    def advertised_ports(self, peer_ports: list[int]) -> list[int]:
+        """The ports through which other servers reach these ports of the nodes."""
+        return peer_ports
+
+    def start_server(self, name: str, command: Command, environment: dict[str, str]) -> None:
+        """The server inherits the environment, so that a run can change any setting that has no flag here."""
+        super().start_server(name, command, environment | dict(os.environ))
 
     def start_router(self, name: str, port: int) -> None:
         flags = ["--roles", "router", "--listen", f"127.0.0.1:{port}", *self.security_flags(is_router=True)]

@@ -1,5 +1,5 @@
 // Preloaded into each server: counts its flushes, adds FLUSH_DELAY_NS to each, and logs the slow ones.
-// The count is a native 64-bit integer in the existing file FLUSH_COUNT_FILE.
+// The existing file FLUSH_COUNT_FILE has two native 64-bit integers: the count, and the delay, which the benchmark may change.
 
 #define _GNU_SOURCE
 #include <dlfcn.h>
@@ -16,18 +16,20 @@
 
 static int (*real_fsync)(int);
 static int (*real_fdatasync)(int);
-static uint64_t *count;
-static long delay_ns;
+static struct {
+    uint64_t count;
+    int64_t delay_ns;
+} *shared;
 
 __attribute__((constructor)) static void initialize(void) {
     const char *path = getenv("FLUSH_COUNT_FILE");
     const char *delay = getenv("FLUSH_DELAY_NS");
     if (!path || !delay) abort();
     int file = open(path, O_RDWR);
-    count = mmap(NULL, sizeof *count, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
-    if (count == MAP_FAILED) abort();
+    shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+    if (shared == MAP_FAILED) abort();
     close(file);
-    delay_ns = atol(delay);
+    shared->delay_ns = atol(delay);
     real_fsync = dlsym(RTLD_NEXT, "fsync");
     real_fdatasync = dlsym(RTLD_NEXT, "fdatasync");
 }
@@ -39,7 +41,8 @@ static double now(void) {
 }
 
 static int flush(int (*real)(int), int file) {
-    __atomic_fetch_add(count, 1, __ATOMIC_RELAXED);
+    __atomic_fetch_add(&shared->count, 1, __ATOMIC_RELAXED);
+    long delay_ns = __atomic_load_n(&shared->delay_ns, __ATOMIC_RELAXED);
     struct timespec left = {0, delay_ns};
     while (delay_ns > 0 && nanosleep(&left, &left) != 0 && errno == EINTR) {}
     double start = now();

@@ -135,7 +135,30 @@ class Server:
         return int(rollup.split("\nPss:")[1].split()[0]) * 1024
 
     def flushes(self) -> int:
-        return int.from_bytes(self.flush_counter.read_bytes(), sys.byteorder)
+        return read_flushes(self.flush_counter)
+
+    def set_flush_delay(self, delay_ms: int) -> None:
+        with self.flush_counter.open("r+b") as counter:
+            counter.seek(8)
+            counter.write((delay_ms * 1_000_000).to_bytes(8, sys.byteorder))
+
+
+def flush_environment(library: Path, counter: Path, delay_ms: int) -> dict[str, str]:
+    """Creates the counter, and returns the variables that preload flushes.c."""
+    counter.write_bytes(bytes(16))
+    return {"LD_PRELOAD": str(library), "FLUSH_COUNT_FILE": str(counter), "FLUSH_DELAY_NS": str(delay_ms * 1_000_000)}
+
+
+def read_flushes(counter: Path) -> int:
+    return int.from_bytes(counter.read_bytes()[:8], sys.byteorder)
+
+
+def idle_cpu_seconds() -> float:
+    """How long the CPUs that this process may use have been idle or waiting for a disk, on average."""
+    names = {f"cpu{number}" for number in os.sched_getaffinity(0)}
+    rows = [line.split() for line in Path("/proc/stat").read_text().splitlines()]
+    ticks = sum(int(row[4]) + int(row[5]) for row in rows if row[0] in names)
+    return ticks / os.sysconf("SC_CLK_TCK") / len(names)
 
 
 def wait_until(is_ready: Callable[[], bool], servers: Sequence[Server]) -> None:

@@ -5,6 +5,7 @@ import hmac
 import json
 import secrets
 import socket
+import ssl
 import time
 from collections import deque
 from collections.abc import Iterable, Sequence
@@ -74,8 +75,10 @@ class Tenant:
 class Connection:
     """A persistent connection to a local port, with at most one request in progress."""
 
-    def __init__(self, port: int) -> None:
+    def __init__(self, port: int, tls: ssl.SSLContext | None = None) -> None:
         self.socket = socket.create_connection(("127.0.0.1", port), TIMEOUT_SECONDS)
+        if tls:
+            self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
         self.request = b""
 
     def close(self) -> None:
@@ -84,7 +87,7 @@ class Connection:
     def call(self, request: bytes) -> Any:
         """The JSON response, without retries."""
         self.begin(request)
-        return json.loads(self.finish(retry_seconds=0))
+        return json.loads(self.finish(retry_seconds=0) or "{}")
 
     def begin(self, request: bytes) -> None:
         self.request = request

@@ -21,7 +21,7 @@ class ManyTenants(Hikyaku):
     def security_flags(self, is_router: bool) -> Command:
         return ["--auth-sealing-key-file", "sealing.key"]
 
-    def post(self, path: str, body: dict[str, str]) -> Any:
+    def post(self, path: str, body: dict[str, Any]) -> Any:
         with closing(http.client.HTTPConnection(self.admin, timeout=30)) as connection:
             connection.request("POST", path, json.dumps(body), {"content-type": "application/json"})
             response = connection.getresponse()
@@ -29,13 +29,14 @@ class ManyTenants(Hikyaku):
                 raise BenchmarkError(f"{path} returned status {response.status}: {response.read().decode()}")
             return json.load(response)
 
+    def create_tenant(self, name: str, **limits: int) -> Tenant:
+        self.post("/v1/tenants", {"name": name, "limits": limits})
+        key = self.post(f"/v1/tenants/{name}/keys", {})
+        return Tenant(key["tenant"], key["id"], key["secret"])
+
     def create_tenants(self, count: int, queues: int) -> list[Tenant]:
         """Each has so many queues, named from `queue-0` on."""
-        tenants = []
-        for number in range(count):
-            self.post("/v1/tenants", {"name": f"tenant-{number}"})
-            key = self.post(f"/v1/tenants/tenant-{number}/keys", {})
-            tenants.append(Tenant(key["tenant"], key["id"], key["secret"]))
+        tenants = [self.create_tenant(f"tenant-{number}") for number in range(count)]
         names = [f"queue-{number}" for number in range(queues)]
         requests = (tenant.sqs("CreateQueue", QueueName=name) for name in names for tenant in tenants)
         send_all(self.node_ports, requests, CONNECTIONS)

@@ -138,7 +138,7 @@ class Servers(Workspace):
     def __init__(self) -> None:
         super().__init__("outbox")
 
-    def start(self, durable: bool = False) -> None:
+    def start(self, durable: bool = False, **server_variables: str) -> None:
         self.port, self.admin_port, self.database_port = free_ports(3)
         self.endpoint = f"http://127.0.0.1:{self.port}"
         self.url = self.relay_url = f"postgres://app@127.0.0.1:{self.database_port}/postgres?sslmode=disable"
@@ -149,7 +149,7 @@ class Servers(Workspace):
             "AWS_SECRET_ACCESS_KEY": "any",
         }
         listen = ["--listen", f"127.0.0.1:{self.port}", "--admin-listen", f"127.0.0.1:{self.admin_port}"]
-        self.hikyaku = Process(self, [BINARY, "dev", "--data-dir", "hikyaku", *listen])
+        self.hikyaku = Process(self, [BINARY, "dev", "--data-dir", "hikyaku", *listen], **server_variables)
         self.create_database(durable)
         self.start_database()
         if os.environ.get("OUTBOX_PGBOUNCER"):

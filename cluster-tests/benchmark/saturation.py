@@ -1,0 +1,237 @@
+"""Measures loads at maximum throughput on the production set-up.
+
+Unlike `measure.run_phase`, this measures a steady state and skips the drain, which takes longer than the sends did.
+So it detects altered messages, but not lost ones.
+"""
+
+import json
+import math
+import os
+import secrets
+import signal
+import subprocess
+import time
+from collections.abc import Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
+from dataclasses import dataclass
+from functools import partial
+from typing import Any
+
+from conditions import Production
+from measure import OVERRUN_SECONDS, read_counters
+from processes import BenchmarkError, Command, idle_cpu_seconds, read_lines, spawn
+from signed import Tenant, send_all
+from tenancy import CONNECTIONS
+
+# Of each tenant, each with its own queues: one for each router. One router gets both, so that the load is the same.
+GENERATORS = 2
+SUBSCRIPTIONS = 10
+DEAD_LETTERS = 20_000
+
+
+@dataclass(frozen=True)
+class BusyLoad:
+    # "send", "round trip", "fan-out" or "redrive".
+    kind: str
+    # Of one tenant.
+    connections: int = 0
+    body_bytes: int = 1024
+    batch: int = 1
+    flags: str = ""
+
+
+BUSY_LOADS = {
+    "small": BusyLoad("send", 256, body_bytes=100),
+    "round-trips": BusyLoad("round trip", 384),
+    "raw": BusyLoad("fan-out", 128, flags="--topic raw"),
+    "signed": BusyLoad("fan-out", 64, flags="--topic envelope"),
+    "batches": BusyLoad("round trip", 96, batch=10),
+    "fifo": BusyLoad("round trip", 384, flags="--fifo --groups 10000"),
+    "redrive": BusyLoad("redrive"),
+    "large": BusyLoad("send", 32, body_bytes=100 * 1024),
+}
+
+
+@dataclass(frozen=True)
+class Run:
+    load: BusyLoad
+    connections: int
+    json_bodies: bool
+    warm_up_seconds: int
+    seconds: int
+
+
+@dataclass(frozen=True)
+class Usage:
+    """Seconds per second."""
+
+    server_cores: float
+    proxy_cores: float
+    cpu_busy: float
+
+
+@dataclass(frozen=True)
+class Sample:
+    # Messages per second of each tenant. A fan-out counts the copies that reach their queues.
+    rates: list[float]
+    usage: Usage
+    send_p50_ms: float = math.nan
+    failed_calls: int = 0
+
+    @property
+    def rate(self) -> float:
+        return sum(self.rates)
+
+    @property
+    def cpu_us(self) -> float:
+        """The servers' CPU time per message."""
+        return self.usage.server_cores / self.rate * 1e6
+
+
+class Meter:
+    """Measures the usage since its creation."""
+
+    def __init__(self, cluster: Production) -> None:
+        self.cluster = cluster
+        self.counters = read_counters(cluster)
+        self.proxy_seconds = cluster.proxy_cpu_seconds()
+        self.idle_seconds = idle_cpu_seconds()
+
+    def usage(self) -> Usage:
+        now = Meter(self.cluster)
+        seconds = now.counters.time - self.counters.time
+        return Usage(
+            server_cores=(now.counters.cpu_seconds - self.counters.cpu_seconds) / seconds,
+            proxy_cores=(now.proxy_seconds - self.proxy_seconds) / seconds,
+            cpu_busy=1 - (now.idle_seconds - self.idle_seconds) / seconds,
+        )
+
+
+class LoadGenerator:
+    """A `hikyaku bench`. The first interrupt ends its measurement, and the second its drain."""
+
+    def __init__(self, stack: ExitStack, command: Command, run: Run) -> None:
+        limit_seconds = run.warm_up_seconds + run.seconds + OVERRUN_SECONDS
+        command = [*command, *load_flags(run), "--warm-up", str(run.warm_up_seconds), "--seconds", str(limit_seconds)]
+        threads = math.ceil(len(os.sched_getaffinity(0)) / GENERATORS)
+        self.process = stack.enter_context(spawn(command, subprocess.PIPE, {"TOKIO_WORKER_THREADS": str(threads)}))
+        self.lines = stack.enter_context(closing(read_lines(self.process, limit_seconds, last="}\n")))
+
+    def await_stage(self, stage: str) -> None:
+        if not any(line.startswith(f"bench: {stage}") for line in self.lines):
+            raise BenchmarkError(f"the load generator ended before {stage}")
+
+    def interrupt(self) -> None:
+        self.process.send_signal(signal.SIGINT)
+
+    def report(self) -> Any:
+        report = json.loads("".join(line for line in self.lines if not line.startswith("bench: ")) + "}")
+        if report["wrong"] and not report["wrong"].startswith("interrupted"):
+            raise BenchmarkError(f"the load generator failed: {report}")
+        return report
+
+
+def load_flags(run: Run) -> list[str]:
+    load = run.load
+    connections = math.ceil(run.connections / GENERATORS)
+    flags = f"--json --body-bytes {load.body_bytes} --batch {load.batch} {load.flags}"
+    flags += " --body-format json --attributes 2" if run.json_bodies else ""
+    flags += f" --queues {SUBSCRIPTIONS}" if load.kind == "fan-out" else ""
+    if load.kind == "round trip":
+        # A consumer makes two calls per message. The constant backlog keeps producers from outpacing consumers.
+        producers = math.ceil(connections / 3)
+        flags += f" --producers {producers} --consumers {2 * producers}"
+        # The generator lets only a tenth of the backlog be in progress.
+        flags += f" --keep-depth --preload {10 * connections * load.batch}"
+    else:
+        flags += f" --phase sends --producers {connections} --consumers 1"
+    return flags.split()
+
+
+def depth(cluster: Production, queue: str) -> int:
+    name = "ApproximateNumberOfMessages"
+    return int(cluster.sqs("GetQueueAttributes", QueueUrl=queue, AttributeNames=[name])["Attributes"][name])
+
+
+def arrival_rate(cluster: Production, seconds: int, queue: str) -> float:
+    before = depth(cluster, queue)
+    start = time.monotonic()
+    time.sleep(seconds)
+    return (depth(cluster, queue) - before) / (time.monotonic() - start)
+
+
+def copy_rate(cluster: Production, seconds: int) -> float:
+    """The rate of publishes would overstate a fan-out, because a topic can accept more than it delivers."""
+    queues = cluster.sqs("ListQueues", QueueNamePrefix="hikyaku-bench-")["QueueUrls"]
+    with ThreadPoolExecutor(len(queues)) as pool:
+        return sum(pool.map(partial(arrival_rate, cluster, seconds), queues))
+
+
+def stop_all(generators: Sequence[LoadGenerator]) -> list[Any]:
+    for generator in generators:
+        generator.interrupt()
+    for generator in generators:
+        generator.await_stage("draining")
+        generator.interrupt()
+    return [generator.report() for generator in generators]
+
+
+def saturate(cluster: Production, run: Run, tenants: Sequence[Tenant]) -> Sample:
+    """Each tenant runs the load. Only the cluster's busy tenant can run a fan-out or a redrive."""
+    if run.load.kind == "redrive":
+        return redrive(cluster, run)
+    rates = []
+    with ExitStack() as stack:
+        generators = [
+            LoadGenerator(stack, [cluster.tools.hikyaku, "bench", *cluster.generator_flags(tenant, number)], run)
+            for tenant in tenants
+            for number in range(GENERATORS)
+        ]
+        for generator in generators:
+            generator.await_stage("measuring")
+        meter = Meter(cluster)
+        if run.load.kind == "fan-out":
+            rates = [copy_rate(cluster, run.seconds)]
+        else:
+            time.sleep(run.seconds)
+        usage = meter.usage()
+        reports = stop_all(generators)
+    if not rates:
+        last_call = "send" if run.load.kind == "send" else "delete"
+        by_generator = [report[last_call]["messages_per_second"] for report in reports]
+        rates = [sum(by_generator[first : first + GENERATORS]) for first in range(0, len(reports), GENERATORS)]
+    failed = sum(sum(report[call]["errors"].values()) for report in reports for call in ("send", "receive", "delete"))
+    return Sample(rates, usage, max(report["send"]["latency_ms"]["p50"] or math.inf for report in reports), failed)
+
+
+def redrive(cluster: Production, run: Run) -> Sample:
+    """One move task, from its first message until the time is up or it has moved all."""
+    tenant = cluster.busy_tenant
+    source = f"source-{secrets.token_hex(4)}"
+    dead_letters = f"{source}-dead"
+    policy = json.dumps({"deadLetterTargetArn": tenant.arn("sqs", dead_letters), "maxReceiveCount": 1})
+    cluster.sqs("CreateQueue", QueueName=dead_letters)
+    cluster.sqs("CreateQueue", QueueName=source, Attributes={"RedrivePolicy": policy})
+    entries = [{"Id": str(number), "MessageBody": "x" * run.load.body_bytes} for number in range(10)]
+    batch = tenant.sqs("SendMessageBatch", QueueUrl=dead_letters, Entries=entries)
+    send_all(cluster.node_ports, [batch] * (DEAD_LETTERS // len(entries)), CONNECTIONS)
+
+    cluster.sqs(
+        "StartMessageMoveTask", SourceArn=tenant.arn("sqs", dead_letters), DestinationArn=tenant.arn("sqs", source)
+    )
+    before = await_depth(cluster, source, 1, OVERRUN_SECONDS)
+    meter = Meter(cluster)
+    moved = await_depth(cluster, source, DEAD_LETTERS, run.seconds) - before
+    sample = Sample([moved / (time.monotonic() - meter.counters.time)], meter.usage())
+    for queue in (dead_letters, source):
+        cluster.sqs("DeleteQueue", QueueUrl=queue)
+    return sample
+
+
+def await_depth(cluster: Production, queue: str, wanted: int, seconds: int) -> int:
+    """Returns the depth once it is as wanted, or the time is up."""
+    deadline = time.monotonic() + seconds
+    while (messages := depth(cluster, queue)) < wanted and time.monotonic() < deadline:
+        time.sleep(0.05)
+    return messages
