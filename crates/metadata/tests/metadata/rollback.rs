@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use hikyaku_metadata::{
     Attributes, ChangeSubscription, Command, Endpoint, FormatLevel, Grant, ReplacePolicy,
-    SetHeldTime, SubscriptionChange, TagQueue, UntagQueue, plan_revocations,
+    SetHeldTime, SetTimeOfDay, SubscriptionChange, TagQueue, UntagQueue, plan_revocations,
 };
 use hikyaku_queue::{HeldTime, QueueId, SubscriptionId};
 
@@ -510,4 +510,45 @@ fn a_subscribe_that_wrong_clocks_dated_does_not_outlast_its_topic() {
     cluster.ask_all(200 * SECOND, plan(&lost, &cluster));
     let records = copy(&cluster.metadata, FormatLevel::LATEST);
     assert!(records.subscriptions.get(&key).is_none());
+}
+
+fn share_with(cluster: &mut Cluster, now: u64, account: &str) {
+    let replace = ReplacePolicy {
+        queue: QUEUE,
+        current: cluster.record(QUEUE).settings.policy.clone(),
+        policy: format!(
+            r#"{{"Statement":[{{"Effect":"Allow","Principal":{{"AWS":"{account}"}},"Action":"sqs:*","Resource":"*"}}]}}"#
+        ),
+    };
+    cluster.ask_all(now, vec![replace.into()]);
+}
+
+#[test]
+fn a_lost_change_with_a_future_date_undoes_no_later_revocation() {
+    const PARTNER: &str = "222222222222";
+    let set_day = |offset_ms| Command::SetTimeOfDay(SetTimeOfDay { offset_ms });
+    let held = [hold_outage(2_000 * SECOND), hold_outage(0)];
+    let accepted = [set_day((2_000 * SECOND).cast_signed()), set_day(0)];
+    let image = || {
+        let mut cluster = with_shared_queue(FormatLevel::LATEST);
+        share_with(&mut cluster, 2 * SECOND, "111111111111");
+        cluster
+    };
+    for [error, correction] in [held, accepted] {
+        let mut lost = image();
+        lost.ask(3 * SECOND, error);
+        share_with(&mut lost, 4 * SECOND, PARTNER);
+        lost.ask(5 * SECOND, correction);
+        for is_revoked in [false, true] {
+            let mut cluster = image();
+            if is_revoked {
+                share_with(&mut cluster, 100 * SECOND, "333333333333");
+            }
+            // The wrong date has passed by now.
+            cluster.ask_all(3_000 * SECOND, plan(&lost, &cluster));
+            let policy = cluster.record(QUEUE).settings.policy.clone();
+            assert_eq!(policy.contains(PARTNER), !is_revoked, "{policy}");
+            assert_eq!(plan(&lost, &cluster), []);
+        }
+    }
 }
