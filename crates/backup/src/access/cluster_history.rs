@@ -34,6 +34,8 @@ pub(super) struct ClusterHistory {
     pub records: BTreeMap<GrantKey, Arc<GrantRecord>>,
     /// When the last backup with each of those ended.
     pub records_seen_at_ms: BTreeMap<GrantKey, u64>,
+    /// The records that gave way to those of an earlier backup, with the grant's terms if the running cluster has it.
+    pub outranked: BTreeMap<GrantKey, (Arc<GrantRecord>, Option<u64>)>,
     /// The issuer that each held role had then, if it had one.
     pub trusted: BTreeMap<GrantKey, Arc<IssuerRecord>>,
     pub provenance: BTreeMap<String, Arc<ProvenanceRecord>>,
@@ -199,7 +201,9 @@ impl ClusterHistory {
                 .get(&record.key)
                 .is_none_or(|later| !later.version.covers(&record.version))
             {
-                self.records.insert(record.key, record.clone());
+                if let Some(later) = self.records.insert(record.key, record.clone()) {
+                    self.outranked.entry(record.key).or_insert((later, None));
+                }
                 self.records_seen_at_ms.insert(record.key, finished_at_ms);
                 news = news.max(News::Records);
             }
@@ -287,6 +291,7 @@ impl ClusterHistory {
                 .get(key)
                 .is_none_or(|saved| record.version.covers(&saved.version))
         });
+        self.note_outranked(records, &latest);
         if !latest.is_empty() {
             let grants = records
                 .all_grants()
@@ -303,6 +308,25 @@ impl ClusterHistory {
         self.trusted
             .extend(trusted_issuers(records).filter(|(key, _)| latest.contains_key(key)));
         self.records.extend(latest);
+    }
+
+    /// Notes the records of the running cluster that are not among the `latest`.
+    fn note_outranked(&mut self, records: &Records, latest: &BTreeMap<GrantKey, Arc<GrantRecord>>) {
+        for (key, record) in records.grants.by_key() {
+            if latest.contains_key(key) {
+                self.outranked.remove(key);
+            } else {
+                self.outranked.insert(*key, (record.clone(), None));
+            }
+        }
+        if self.outranked.is_empty() {
+            return;
+        }
+        for grant in records.all_grants() {
+            if let Some((_, terms)) = self.outranked.get_mut(&grant.key()) {
+                *terms = Some(grant.terms());
+            }
+        }
     }
 
     /// The latest record of a tenant in the backups.

@@ -164,6 +164,17 @@ pub(super) fn has_encrypted_input(grant: &Grant) -> bool {
     matches!(grant, Grant::RuleTarget(rule, id) if rule.targets[id].starts_with("2:"))
 }
 
+/// The terms that count if the order of two states is unknown. A removal holds, and so does a switch that is off.
+fn safer_terms(kind: GrantKind, first: Option<u64>, second: Option<u64>) -> Option<u64> {
+    let first = first?;
+    let second = second?;
+    if first == second || kind.is_switch() {
+        Some(first.max(second))
+    } else {
+        Some(UNKNOWN_TERMS)
+    }
+}
+
 fn version_of(Origin { cluster, revision }: Origin) -> GrantVersion {
     GrantVersion::of_revisions([(cluster, revision)])
 }
@@ -246,6 +257,9 @@ impl ClusterHistory {
                 }
             }
         };
+        if let Some(later) = self.possibly_later_claim(key, terms) {
+            claim.terms = safer_terms(grant.kind(), claim.terms, later.terms);
+        }
         let seen = [recorded]
             .into_iter()
             .chain(inherited.map(|value| value.origin));
@@ -258,6 +272,16 @@ impl ClusterHistory {
             claim,
             origin,
         })
+    }
+
+    /// The claim that may have given way to a lost change only because the clocks were ahead.
+    fn possibly_later_claim(&self, key: GrantKey, saved_terms: Option<u64>) -> Option<Claim> {
+        let (record, current_terms) = self.outranked.get(&key)?;
+        let future_date = self.records.get(&key.of_future_date())?;
+        if !self.records.get(&key)?.may_predate(record, future_date) {
+            return None;
+        }
+        Claim::of_record(record, current_terms.or(saved_terms))
     }
 
     fn claim_at(&self, terms: Option<u64>, at_ms: u64) -> Claim {
@@ -310,20 +334,64 @@ impl ClusterHistory {
 
 #[cfg(test)]
 mod tests {
-    use hikyaku_metadata::{TokenDigest, TokenRecord, TokenRole};
+    use hikyaku_metadata::{RecordChange, Records, TokenDigest, TokenRecord, TokenRole, Update};
 
     use super::*;
 
-    #[test]
-    fn a_record_in_a_backup_proves_nothing_once_later_ones_were_dropped() {
-        let grant = Grant::Token(Arc::new(TokenRecord {
+    fn token() -> Grant {
+        Grant::Token(Arc::new(TokenRecord {
             name: "portal".to_owned(),
             role: TokenRole::Admin,
             digest: TokenDigest([0; 32]),
             created_at_ms: 0,
             expires_at_ms: None,
             revision: 1,
-        }));
+        }))
+    }
+
+    fn catalogue_of(grants: &[GrantRecord]) -> Records {
+        let mut records = Records::default();
+        for record in grants {
+            records.apply(RecordChange::Grant(Update::Put(Arc::new(record.clone()))));
+        }
+        records
+    }
+
+    #[test]
+    fn a_lost_change_with_a_future_date_outranks_only_earlier_changes() {
+        let grant = token();
+        let record = |at_ms, standing| GrantRecord {
+            key: grant.key(),
+            version: GrantVersion::at(0, at_ms),
+            base: 0,
+            standing,
+            revision: 1,
+        };
+        let change = record(1_000, Standing::Held);
+        let lost = catalogue_of(&[change.to_future_date(10), change]);
+        for (at_ms, standing, expected) in [
+            (5, Standing::Revoked, Some(grant.terms())),
+            (30, Standing::Revoked, None),
+            (30, Standing::Orphaned(7), Some(UNKNOWN_TERMS)),
+        ] {
+            let later = catalogue_of(&[record(at_ms, standing)]);
+            let mut running = ClusterHistory::default();
+            running.add_part(&lost, false, 20);
+            running.add_current(&later);
+            let mut saved = ClusterHistory::default();
+            saved.add_part(&later, false, 40);
+            saved.add_part(&lost, false, 20);
+            for mut cluster in [running, saved] {
+                cluster.held.insert(grant.key(), (grant.clone(), 20));
+                let ruling = judge(&grant, &[&cluster], |_| false).unwrap();
+                assert_eq!(ruling.terms, expected, "{standing:?} at {at_ms}");
+            }
+        }
+    }
+
+    #[test]
+    fn a_record_in_a_backup_proves_nothing_once_later_ones_were_dropped() {
+        let grant = token();
         let record = |key, at_ms| {
             let (version, standing) = (GrantVersion::at(0, at_ms), Standing::Held);
             (

@@ -85,6 +85,27 @@ impl GrantRecord {
         }
     }
 
+    /// The record which says that this record's date was in the future at the time of day `now_ms`.
+    #[must_use]
+    pub fn to_future_date(&self, now_ms: u64) -> Self {
+        let mut version = self.version.clone();
+        version.mark_secondary();
+        Self {
+            key: self.key.of_future_date(),
+            version,
+            base: now_ms,
+            standing: Standing::Revoked,
+            revision: 0,
+        }
+    }
+
+    /// Whether its last change may be older than that of `other`, although it has a later date.
+    /// `future_date` is the record with the key [`GrantKey::of_future_date`].
+    pub fn may_predate(&self, other: &Self, future_date: &Self) -> bool {
+        self.version.changed_at_ms() <= future_date.version.changed_at_ms()
+            && other.version.changed_at_ms() >= Some(future_date.base)
+    }
+
     pub(crate) fn is_role_deletion(&self) -> bool {
         self.version.0.contains_key(&ROLE_DELETION)
     }
@@ -116,6 +137,12 @@ impl GrantKey {
     #[must_use]
     pub fn of_withheld(self) -> Self {
         Self::new(self.owner, &format!("withheld {}", self.digest))
+    }
+
+    /// The key of this grant's [`GrantRecord::to_future_date`].
+    #[must_use]
+    pub fn of_future_date(self) -> Self {
+        Self::new(self.owner, &format!("future date {}", self.digest))
     }
 
     /// That of the record whose version tells up to when the records of a tenant's former grants were dropped.

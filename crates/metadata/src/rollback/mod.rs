@@ -104,6 +104,7 @@ fn plan_lost_changes(before: &Records, now: &Records) -> Vec<(String, Command)> 
     for record in lost
         .into_values()
         .filter(|record| record.standing != Standing::Held)
+        .filter(|record| record.standing == Standing::Revoked || !rollback.may_be_outdated(record))
     {
         let (record, changes) = (record.clone(), Vec::new());
         commands.push((
@@ -120,6 +121,15 @@ fn plan_lost_changes(before: &Records, now: &Records) -> Vec<(String, Command)> 
 }
 
 impl Rollback<'_> {
+    /// Whether a lost record may outrank a change since the rollback only because the clocks were ahead.
+    fn may_be_outdated(&self, lost: &GrantRecord) -> bool {
+        let current = self.now.grants.get(&lost.key);
+        let future_date = self.before.grants.get(&lost.key.of_future_date());
+        current
+            .zip(future_date)
+            .is_some_and(|(current, future_date)| lost.may_predate(current, future_date))
+    }
+
     /// Without a record, the changes are those of switches, which every format level has a command for.
     fn command(
         &self,
@@ -192,6 +202,16 @@ impl Rollback<'_> {
             Some(terms) if terms == grant.terms() => return Some(Vec::new()),
             Some(0) if grant.kind().is_switch() || grant.kind() == GrantKind::AccessKey => {
                 return None;
+            }
+            Some(_) if known.is_some() && lost.is_some_and(|lost| self.may_be_outdated(lost)) => {
+                let common = grant.restricted_by(known?, &[self.now, self.before]);
+                // `replace` would disable a key whose restrictions stay the same.
+                if grant.kind() == GrantKind::AccessKey
+                    && common.as_ref().map(Grant::terms) == Some(grant.terms())
+                {
+                    return Some(Vec::new());
+                }
+                common
             }
             Some(_) if grant.tags().is_some() => match known {
                 Some(known)

@@ -153,13 +153,39 @@ impl ClusterState {
                 .latest_change_ms
                 .max(version.changed_at_ms().unwrap_or(0));
         }
-        self.put_grant_record(GrantRecord {
+        let record = GrantRecord {
             key,
             version,
             base,
             standing,
             revision: 0,
-        });
+        };
+        if let Some(future_date) = self.future_date_of(&record) {
+            self.put_grant_record(future_date);
+        }
+        self.put_grant_record(record);
+    }
+
+    /// Keeps a date that may be wrong from outranking a later revocation. A removal adds no access, so it needs no such record.
+    fn future_date_of(&self, record: &GrantRecord) -> Option<GrantRecord> {
+        let now_ms = self.time_of_day();
+        let is_needed = self.formats.supports(Feature::EffectiveTime)
+            && record.standing != Standing::Revoked
+            && record.version.changed_at_ms() > Some(now_ms.saturating_add(STEP_MS_MAX));
+        is_needed.then(|| record.to_future_date(now_ms))
+    }
+
+    /// After the time of day was set back, records which dates are now in the future.
+    pub(crate) fn record_future_dates(&mut self) {
+        let future_dates: Vec<GrantRecord> = self
+            .records
+            .grants
+            .values()
+            .filter_map(|record| self.future_date_of(record))
+            .collect();
+        for future_date in future_dates {
+            self.put_grant_record(future_date);
+        }
     }
 
     pub(crate) fn put_grant_record(&mut self, mut record: GrantRecord) {
