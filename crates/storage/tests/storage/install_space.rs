@@ -206,6 +206,26 @@ fn compaction_during_an_install_keeps_the_intact_body_of_a_corrupted_entry() {
 }
 
 #[test]
+fn compaction_of_a_corrupted_entry_keeps_a_body_with_a_read_error() {
+    // The error hits each of the compaction's first reads in turn.
+    for after in 0..12 {
+        let sim = with_backlog();
+        corrupt_first_body(&sim);
+        let _install = sim.group().begin_install();
+        sim.log.scrub();
+        sim.disk.inject(Fault {
+            operation: Operation::Read,
+            after,
+            error: std::io::ErrorKind::Other,
+        });
+        sim.log.reclaim();
+        // The error may still be pending.
+        let read = (0..2).find_map(|_| sim.group().read_body(id(1, 0), 1).ok());
+        assert!(read == Some(body(0, 1, BODY_BYTES)), "read {after}");
+    }
+}
+
+#[test]
 fn a_failed_install_frees_its_space() {
     for crashes in [false, true] {
         let mut sim = with_backlog();
