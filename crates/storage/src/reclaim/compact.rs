@@ -331,12 +331,18 @@ fn copy_intact_bodies(
     let Survivor {
         segment, group, at, ..
     } = survivor;
-    // A corrupted body is recorded as damage, and repaired if another replica still has it.
-    let load = |body: &BodyAt| {
-        let bytes = shared.load_body(*group, at.id, body.ordinal).ok()?;
-        Some((body.ordinal, bytes))
-    };
-    let intact: Vec<_> = at.bodies.iter().filter_map(load).collect();
+    let mut intact = Vec::new();
+    for body in &at.bodies {
+        match shared.load_body(*group, at.id, body.ordinal) {
+            Ok(bytes) => intact.push((body.ordinal, bytes)),
+            // This may be the last intact copy.
+            Err(error) if error.may_be_transient() => {
+                return Err(CompactError::Unmovable(segment.epoch()));
+            }
+            // A corrupted body is recorded as damage, and repaired if another replica still has it.
+            Err(_) => {}
+        }
+    }
     if intact.is_empty() {
         return Ok(0);
     }
