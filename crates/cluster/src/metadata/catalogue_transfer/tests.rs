@@ -6,7 +6,7 @@ use hikyaku_metadata::{
     Attributes, ClusterRecord, Command, CreateQueue, CreateTenant, DeleteQueue, Envelope, Found,
     NodeRecord, REMOVAL_MEMORY_MS, SetTenantState, TagQueue, TenantId, TenantState, encode_entry,
 };
-use hikyaku_queue::{QueueId, RequestId};
+use hikyaku_queue::{PartitionId, QueueId, RequestId};
 use proptest::prelude::*;
 
 use super::*;
@@ -151,6 +151,22 @@ fn a_copy_of_another_history_with_the_same_revision_is_reloaded() {
     restored.send(&mut download, &copy);
     restored.send(&mut download, &copy);
     restored.assert_equals(&copy);
+}
+
+#[test]
+fn a_queue_that_a_rollback_lost_still_has_a_descriptor_for_its_partition() {
+    let rolled_back = Source::with_queues(1);
+    let mut original = rolled_back.clone();
+    original.create("recent");
+    let copy = empty_copy();
+    copy.take_from(&original.metadata, original.index);
+    let descriptors = copy.descriptors_on(PartitionId(0));
+    assert_eq!(descriptors.len(), 2);
+
+    copy.invalidate();
+    copy.take_from(&rolled_back.metadata, rolled_back.index);
+    rolled_back.assert_equals(&copy);
+    assert_eq!(copy.descriptors_on(PartitionId(0)), descriptors);
 }
 
 #[test]
