@@ -120,10 +120,14 @@ impl Catalogue {
     }
 
     /// The descriptors of all that may have messages on a partition. Reads every queue.
+    ///
+    /// Includes the queues that the metadata has lost, because they are recreated only after their partitions recover.
     pub(crate) fn descriptors_on(&self, partition: PartitionId) -> Vec<Descriptor> {
         let state = self.read();
+        let lost = self.lost();
         let records = state.records.queues.by_key().values();
         records
+            .chain(lost.queues.values())
             .filter(|record| record.descriptor.visited().any(|id| id == partition))
             .map(|record| record.descriptor.clone())
             .collect()
