@@ -90,6 +90,10 @@ impl Machine for PartitionMachine {
         self.0.skip_lost_entries(descriptors);
         true
     }
+
+    fn rejected_entries(&self) -> u64 {
+        self.0.rejected_entries()
+    }
 }
 
 /// The state machine of the metadata. Its entries have no bodies: everything is state.

@@ -41,6 +41,11 @@ pub trait Machine: Send + 'static {
     fn skip_lost_entries(&mut self) -> bool {
         false
     }
+
+    /// The number of such entries whose data the machine had to drop. The recovery reports them as lost.
+    fn rejected_entries(&self) -> u64 {
+        0
+    }
 }
 
 /// Returns [`Machine::live_runs`] and [`Machine::encode`] of a captured state.

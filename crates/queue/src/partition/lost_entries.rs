@@ -3,7 +3,7 @@
 //! Their commands were made for a state that had the lost entries. Where that matters, a message is rather delivered
 //! twice than dropped. Only one replica applies these rules, and all replicas then start from its checkpoint.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Partition;
 use super::forced::NO_MESSAGE;
@@ -19,6 +19,8 @@ pub(super) struct AfterLoss {
     body_counts: BTreeMap<u64, u32>,
     /// The descriptors that the metadata has now.
     descriptors: BTreeMap<QueueId, Descriptor>,
+    /// The indexes of the entries with messages for a queue whose descriptor is unknown.
+    rejected: BTreeSet<u64>,
 }
 
 impl Partition {
@@ -36,6 +38,13 @@ impl Partition {
             }
         }
         self.after_loss = Some(after_loss);
+    }
+
+    /// The number of entries behind lost ones whose messages were dropped for lack of a descriptor.
+    pub fn rejected_entries(&self) -> u64 {
+        self.after_loss
+            .as_ref()
+            .map_or(0, |after_loss| after_loss.rejected.len() as u64)
     }
 
     /// Skips the purges that the slice has not seen, because their place in the log is unknown. Also adopts a longer
@@ -68,6 +77,8 @@ impl Partition {
         let held = self.descriptor(command.queue);
         if let Some(held) = held {
             command.descriptor_version = command.descriptor_version.min(held.version);
+        } else if command.message_count() > 0 && !self.tombstones.contains_key(&command.queue) {
+            after_loss.rejected.insert(self.applied.index);
         }
         match &mut command.operation {
             Operation::PutDescriptor(newer) => {

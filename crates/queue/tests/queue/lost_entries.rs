@@ -42,6 +42,7 @@ fn a_send_survives_the_loss_of_its_first_descriptor() {
     queue.descriptor.draining = vec![PartitionId(3)];
     skip_lost_entries(&mut queue);
     assert!(queue.send_to(SECOND, "group", "m1").sequence.is_some());
+    assert_eq!(queue.partition.rejected_entries(), 0);
     queue.reopen();
     queue.put(2 * SECOND, |_| ());
     assert_eq!(queue.receive_texts(3 * SECOND, 10), ["m1"]);
@@ -62,4 +63,15 @@ fn a_send_survives_the_loss_of_its_format_level() {
             .supports(Feature::QueueOptions)
     );
     assert_eq!(queue.receive_texts(2 * SECOND, 10), ["m1"]);
+}
+
+#[test]
+fn entries_with_sends_to_an_unknown_queue_are_counted() {
+    let mut queue = Queue::standard();
+    queue.partition = Partition::new(PartitionId(3));
+    queue.partition.skip_lost_entries(Vec::new());
+    queue.send(SECOND, &["m1", "m2"]);
+    queue.partition.skip_lost_entries(Vec::new());
+    queue.send(SECOND, &["m3"]);
+    assert_eq!(queue.partition.rejected_entries(), 2);
 }

@@ -193,6 +193,8 @@ pub trait AnyMachine: Send + Sync + 'static {
     fn begin_incarnation(&self);
     /// See [`Machine::skip_lost_entries`].
     fn skip_lost_entries(&self) -> bool;
+    /// See [`Machine::rejected_entries`].
+    fn rejected_entries(&self) -> u64;
     /// The recent terms of the applied entries. Apply waits while the guard is held.
     fn history(&self) -> MutexGuard<'_, History>;
 }
@@ -329,6 +331,10 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
 
     fn skip_lost_entries(&self) -> bool {
         self.lock().machine.skip_lost_entries()
+    }
+
+    fn rejected_entries(&self) -> u64 {
+        self.lock().machine.rejected_entries()
     }
 
     fn history(&self) -> MutexGuard<'_, History> {

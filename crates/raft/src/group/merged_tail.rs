@@ -21,13 +21,13 @@ pub struct MergedTail {
 }
 
 impl MergedTail {
-    /// Applies the entries below index `end`, as far as the machine accepts gaps. Returns their number. Blocks.
+    /// Applies the entries below index `end`, as far as the machine accepts gaps. Returns how many it kept. Blocks.
     pub fn apply(&self, machine: &dyn AnyMachine, generation: u64, end: u64) -> io::Result<u64> {
         let applied = machine.applied();
         if applied.borrow().index != self.applied_index {
             return Err(changed_meanwhile());
         }
-        let mut count = 0;
+        let mut count: u64 = 0;
         for entry in &self.entries {
             let previous = *applied.borrow();
             let index = entry.log_id.index();
@@ -41,7 +41,7 @@ impl MergedTail {
             apply_or_fail(machine, generation, entry)?;
             count += 1;
         }
-        Ok(count)
+        Ok(count.saturating_sub(machine.rejected_entries()))
     }
 }
 
