@@ -13,7 +13,7 @@ use hikyaku_metadata::{
 use super::cluster_history::{ClusterHistory, ParentIdentity};
 
 /// By how much the end of a backup and the times in its records may disagree.
-const CLOCK_TOLERANCE_MS: u64 = 60_000;
+pub(super) const CLOCK_TOLERANCE_MS: u64 = 60_000;
 
 /// The terms of a grant that may have changed in a way that nothing shows.
 const UNKNOWN_TERMS: u64 = u64::MAX;

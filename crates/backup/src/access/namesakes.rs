@@ -9,6 +9,7 @@ use hikyaku_metadata::{
 };
 
 use super::cluster_history::ClusterHistory;
+use super::evidence::CLOCK_TOLERANCE_MS;
 use super::replacement::{put, put_restricted};
 use super::rulings::CONFLICTING_TAGS;
 use super::update::Access;
@@ -36,6 +37,34 @@ fn exclusion_since_backup<'a>(
     (!is_in_backup).then_some(record)
 }
 
+/// The date by which a namesake ranks, if it was created after `queue`. The backup with `queue` ended at `saved_at_ms`.
+///
+/// A queue with a date after its backup was dated by clocks that were ahead. Older disk images lack that date, so
+/// their namesakes can have earlier dates. All dates since the backup then move forward by the same amount.
+fn later_date(queue: &QueueRecord, saved_at_ms: u64, created_at_ms: u64) -> Option<u64> {
+    let ahead_ms = queue.created_at_ms.saturating_sub(saved_at_ms);
+    let date_ms = if ahead_ms > CLOCK_TOLERANCE_MS && created_at_ms != queue.created_at_ms {
+        created_at_ms.saturating_add(ahead_ms)
+    } else {
+        created_at_ms
+    };
+    (date_ms > queue.created_at_ms).then_some(date_ms)
+}
+
+/// The latest namesake that was created after `queue`, with its [`later_date`].
+fn later_namesake(
+    queue: &QueueRecord,
+    saved_at_ms: u64,
+    cluster: &ClusterHistory,
+) -> Option<Arc<QueueRecord>> {
+    let other = cluster.queues.get(&(queue.tenant, queue.name.clone()))?;
+    let created_at_ms = later_date(queue, saved_at_ms, other.created_at_ms)?;
+    Some(Arc::new(QueueRecord {
+        created_at_ms,
+        ..QueueRecord::clone(other)
+    }))
+}
+
 impl Access {
     /// Keeps the evidence for later restores, because deleting the restored topic overwrites the namesake's records.
     fn record_exclusion(&mut self, topic: &Arc<QueueRecord>, evidence: Namesake<'_>) {
@@ -57,15 +86,14 @@ impl Access {
     pub(super) fn apply_namesakes(
         &mut self,
         queue: &Arc<QueueRecord>,
+        saved_at_ms: u64,
         cluster: &ClusterHistory,
         saved: &mut Records,
         target: &Records,
     ) {
         let name = (queue.tenant, queue.name.clone());
-        let namesake = cluster
-            .queues
-            .get(&name)
-            .filter(|other| other.created_at_ms > queue.created_at_ms);
+        let namesake = later_namesake(queue, saved_at_ms, cluster);
+        let namesake = namesake.as_ref();
         let reason = || {
             format!(
                 "because {} was created again in cluster {:032x}",
@@ -74,17 +102,18 @@ impl Access {
             )
         };
         let later_record = |key: GrantKey, saved: &Records| {
-            let record = cluster.records.get(&key).map(Arc::as_ref);
-            record.filter(|record| {
-                record.base > queue.created_at_ms
-                    && saved
-                        .grants
-                        .get(&key)
-                        .is_none_or(|known| !known.version.covers(&record.version))
+            let record: &GrantRecord = cluster.records.get(&key)?;
+            let base = later_date(queue, saved_at_ms, record.base)?;
+            let known = saved.grants.get(&key);
+            let is_new = known.is_none_or(|known| !known.version.covers(&record.version));
+            is_new.then(|| GrantRecord {
+                base,
+                ..record.clone()
             })
         };
         let tags_key = Grant::Tags(queue.clone()).name_key();
         let deleted_tags = tags_key.and_then(|key| later_record(key, saved));
+        let deleted_tags = deleted_tags.as_ref();
         for grant in Grant::of_queue(queue) {
             if namesake
                 .is_some_and(|later| grant.conflicts_with_tags(&later.tags, &[saved, target]))
@@ -95,7 +124,7 @@ impl Access {
             if let Some(common) = grant.restricted_by_namesake(
                 Namesake {
                     queue: namesake,
-                    deleted,
+                    deleted: deleted.as_ref(),
                     deleted_tags,
                 },
                 &[saved, target],
@@ -108,9 +137,10 @@ impl Access {
             }
         }
         let policy_key = Grant::Policy(queue.clone()).name_key();
+        let deleted_policy = policy_key.and_then(|key| later_record(key, saved));
         let evidence = Namesake {
             queue: namesake,
-            deleted: policy_key.and_then(|key| later_record(key, saved)),
+            deleted: deleted_policy.as_ref(),
             deleted_tags,
         };
         self.record_exclusion(queue, evidence);
@@ -173,6 +203,68 @@ impl Access {
                     ),
                 );
                 put_restricted(saved, &grant, common);
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hikyaku_metadata::{GrantVersion, RecordChange, Settings, TenantId, Update};
+    use hikyaku_queue::{Descriptor, QueueId};
+
+    use super::*;
+
+    const HOUR: u64 = 3_600_000;
+    const PARTNER: &str = "222222222222";
+
+    fn shared_with(account: &str, created_at_ms: u64) -> Arc<QueueRecord> {
+        let policy = format!(
+            r#"{{"Statement":[{{"Effect":"Allow","Principal":{{"AWS":"{account}"}},"Action":"sqs:*","Resource":"*"}}]}}"#
+        );
+        Arc::new(QueueRecord {
+            tenant: TenantId::DEFAULT,
+            name: "q".to_owned(),
+            descriptor: Descriptor::of_a_gone_queue(QueueId(1)),
+            settings: Settings {
+                policy,
+                ..Settings::default()
+            },
+            tags: BTreeMap::new(),
+            created_at_ms,
+            modified_at_ms: created_at_ms,
+            purged_at_ms: None,
+            revision: 1,
+            moves: Vec::new(),
+        })
+    }
+
+    #[test]
+    fn a_namesake_since_the_backup_restricts_a_queue_with_a_future_date() {
+        let queue = shared_with(PARTNER, 9 * HOUR);
+        for (hour, is_later) in [(1, false), (3, true), (9, false), (10, true)] {
+            let namesake = shared_with("333333333333", hour * HOUR);
+            let grant = Grant::Policy(namesake.clone());
+            let record = GrantRecord {
+                key: grant.name_key().unwrap(),
+                version: GrantVersion::at(0, hour * HOUR),
+                base: hour * HOUR,
+                standing: Standing::Orphaned(grant.terms()),
+                revision: 2,
+            };
+            let mut deleted = ClusterHistory::default();
+            deleted.records.insert(record.key, Arc::new(record));
+            let mut existing = ClusterHistory::default();
+            existing
+                .queues
+                .insert((queue.tenant, queue.name.clone()), namesake);
+            for cluster in [deleted, existing] {
+                let mut saved = Records::default();
+                saved.apply(RecordChange::Queue(Update::Put(queue.clone())));
+                let target = Records::default();
+                Access::default().apply_namesakes(&queue, 2 * HOUR, &cluster, &mut saved, &target);
+                let policy = &saved.queues[&QueueId(1)].settings.policy;
+                assert_eq!(policy.contains(PARTNER), !is_later, "hour {hour}: {policy}");
             }
         }
     }

@@ -180,7 +180,13 @@ impl Access {
         for id in Vec::from_iter(saved.queues.by_key().keys().copied()) {
             for cluster in clusters.with_later_state(saved.queues[&id].tenant) {
                 let queue = saved.queues.by_key()[&id].clone();
-                access.apply_namesakes(&queue, cluster, saved, clusters.target_records);
+                access.apply_namesakes(
+                    &queue,
+                    backup.manifest.finished_at_ms,
+                    cluster,
+                    saved,
+                    clusters.target_records,
+                );
             }
         }
         for (id, (cluster, error)) in &history.unreadable {
