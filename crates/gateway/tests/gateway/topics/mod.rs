@@ -16,5 +16,6 @@ mod regions;
 mod repetitions;
 mod signing;
 mod skip_reports;
+mod slow_commits;
 mod storage;
 mod strangers;
