@@ -109,6 +109,7 @@ features! {
     20 RepeatedSubscribes: "The metadata records when `Subscribe` was last repeated for a subscription.",
     20 HeldOutages: "A partition records a jump of the wall clocks while it is held, and a long outage is held like a jump.",
     21 EffectiveTime: "The metadata records a held jump or outage, and what is written during a held outage takes effect at the time of the wall clocks.",
+    21 LargeDeliveries: "One command can deliver up to 1,000 items of an outbox.",
 }
 
 impl FormatLevel {

@@ -75,7 +75,7 @@ impl PeerRequestHandler {
             Err(error) => return malformed(error),
         };
         let bodies_max = match command.operation {
-            Operation::Send { .. } => usize::from(BATCH_SIZE_MAX),
+            Operation::Send { .. } | Operation::Deliver(_) => usize::from(BATCH_SIZE_MAX),
             _ => DELIVERED_MAX,
         };
         let body_bytes: usize = bodies.iter().map(Bytes::len).sum();

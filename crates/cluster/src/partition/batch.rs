@@ -14,7 +14,7 @@ use crate::digest_prefix;
 /// Most commands in one entry, by [`Call::weight`], so that applying it stays short.
 pub const COMMANDS_MAX: usize = 256;
 
-/// Most outbox items in one command. An entry full of them has half as many messages as it can name.
+/// Most outbox items in a command of weight 1. An entry full of them has half as many messages as it can name.
 pub const DELIVERED_MAX: usize = 128;
 
 /// The size of a large command without its bodies: ten FIFO messages with the longest ids.

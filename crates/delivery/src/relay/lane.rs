@@ -1,6 +1,7 @@
 //! Sends the items of one outbox to its queue, a batch at a time.
 
 mod abandon;
+mod backlog;
 mod lost;
 
 use std::pin::pin;
@@ -24,7 +25,7 @@ use super::shared::{Relays, WINDOW_BYTES};
 use crate::Delivery;
 use crate::topics::render::render;
 
-/// The most bytes in one batch; a single item always fits.
+/// The most bytes in an ordinary batch; a single item always fits.
 const BATCH_BYTES_MAX: usize = 512 << 10;
 
 /// What an item takes besides its message, at most: an envelope, and its part of the command.
@@ -50,6 +51,8 @@ pub(super) struct Lane<'a> {
     pub node: &'a Node,
     pub relays: &'a Relays,
     pub source: &'a PartitionHandle,
+    /// The size limit of a batch, as a multiple of the ordinary limit.
+    pub batch_factor: usize,
 }
 
 /// Why a batch has to be tried again.
@@ -85,12 +88,20 @@ impl Lane<'_> {
     /// Delivers the next batch of an outbox, however long that takes.
     pub async fn run(self, destination: Destination) {
         let (mut backoff, mut report_at) = (BACKOFF, Instant::now() + REPORT_AFTER);
+        let mut is_first_attempt = true;
         loop {
-            let batch = self.next_batch(destination);
+            let mut batch = self.next_batch(destination);
             let Some((first, _)) = batch.first().copied() else {
                 return;
             };
-            let stall = match self.attempt_in_turn(destination, batch).await {
+            // Each attempt reads and renders its batch again, so a stalled lane keeps to ordinary batches.
+            let (lane, share) = match std::mem::take(&mut is_first_attempt) {
+                true => self.enlarge(destination, &mut batch),
+                false => (self, None),
+            };
+            let attempt = lane.attempt_in_turn(destination, batch).await;
+            drop(share);
+            let stall = match attempt {
                 Ok(()) => return,
                 Err(Stall::Call(CallError::QueueGone)) => match self.abandon(destination).await {
                     Ok(()) => return,
@@ -113,8 +124,14 @@ impl Lane<'_> {
         }
     }
 
+    /// The limit for the bodies of a batch.
     fn batch_bytes(self) -> usize {
-        BATCH_BYTES_MAX.min(self.node.peers().batch_bytes())
+        (BATCH_BYTES_MAX * self.batch_factor).min(self.node.peers().batch_bytes())
+    }
+
+    /// The limit for the items of a batch with their overhead, in bytes.
+    fn batch_weight(self) -> usize {
+        (BATCH_BYTES_MAX * self.batch_factor).min(self.node.peers().message_bytes_max() / 4)
     }
 
     /// The oldest items that are not taken, each with the sequence number of its publish.
@@ -123,12 +140,15 @@ impl Lane<'_> {
             .relays
             .of(self.source.partition())
             .taken_by(destination);
-        let mut budget = Budget::new(self.batch_bytes());
+        let mut weights = Budget::new(self.batch_weight());
+        let mut bodies = Budget::new(self.batch_bytes());
         self.source.group().with_machine(|machine| {
             let items = machine.0.outboxes().items_after(destination, taken);
             let items = items
-                .take(DELIVERED_MAX)
-                .take_while(|it| budget.take(weight(it)));
+                .take(DELIVERED_MAX * self.batch_factor)
+                .take_while(|item| {
+                    weights.take(weight(item)) && bodies.take(item.size_bytes as usize)
+                });
             items.map(|it| (*it, machine.0.sequence_of(it))).collect()
         })
     }

@@ -45,6 +45,7 @@ pub async fn relay(delivery: Arc<Delivery>, source: PartitionId) {
             node,
             relays: &delivery.relays,
             source: &handle,
+            batch_factor: 1,
         };
         let mut leadership = handle.watch_leadership();
         tokio::select! {

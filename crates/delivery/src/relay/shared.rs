@@ -1,7 +1,7 @@
 //! The state that the relays of a node share with publishers and the metrics.
 
 use std::collections::BTreeMap;
-use std::sync::MutexGuard;
+use std::sync::{Arc, MutexGuard};
 
 use hikyaku_cluster::PartitionHandle;
 use hikyaku_cluster::extension::StoredBytes;
@@ -39,6 +39,8 @@ pub struct PartitionRelay {
     pub(super) progress: Notify,
     /// Limits the batches that are on their way *to* this partition.
     pub(super) window: Semaphore,
+    /// Each lane that is sending a backlog *to* this partition holds a clone.
+    pub(super) backlogged_lanes: Arc<()>,
     /// The highest number that each destination has taken, until it is trimmed.
     taken: Mutex<BTreeMap<Destination, u64>>,
 }
@@ -49,6 +51,7 @@ impl Relays {
         let relay = |_| PartitionRelay {
             progress: Notify::new(),
             window: Semaphore::new(WINDOW_BYTES as usize),
+            backlogged_lanes: Arc::default(),
             taken: Mutex::default(),
         };
         Self {

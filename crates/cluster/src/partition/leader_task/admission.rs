@@ -10,7 +10,7 @@ use tokio::time::Instant;
 use super::LeaderTask;
 use super::slow_disk::DISK_BUSY;
 use crate::limits::refusals::Shortage;
-use crate::partition::batch::long_delays;
+use crate::partition::batch::{DELIVERED_MAX, long_delays};
 use crate::partition::call::{Call, SubmitError};
 use crate::partition::waiting_calls::is_within_share;
 use crate::router::leader_table::CUT_OFF_AFTER;
@@ -163,6 +163,9 @@ impl LeaderTask {
     /// A large receive counts by the messages that it is likely to find: most ask for far more.
     fn weight_of(&self, call: &Call) -> usize {
         let (queue, operation) = (call.command.queue, &call.command.operation);
+        if let Operation::Deliver(deliver) = operation {
+            return deliver.messages.len().div_ceil(DELIVERED_MAX).max(1);
+        }
         let weight = batch_weight(operation.batch_size());
         if weight == 1 || !matches!(operation, Operation::Receive { .. }) {
             return weight;
