@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::FutureExt;
+use futures_util::future::join;
 use hikyaku_cluster::{Node, ReceiveRequest};
 use hikyaku_metadata::{
     Attributes, CancelMoveTask, MoveStatus, MoveTask, QueueRecord, RedriveTarget, StartMoveTask,
@@ -235,5 +236,36 @@ async fn what_is_in_flight_moves_when_it_is_visible_again() {
     tokio::time::sleep(Duration::from_secs(25)).await;
     assert_eq!(latest(&node).await.status, MoveStatus::Completed);
     assert_eq!(drain(&node, &orders).await, [1]);
+    node.stop().await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn one_slow_commit_moves_hundreds_of_messages() {
+    const FLUSH_TIME: Duration = Duration::from_millis(60);
+    let disk = Arc::new(SimDisk::new(1));
+    let node = start(&disk).await;
+    let (dead, orders) = with_letters(&node).await;
+    for _ in 0..105 {
+        send(&node, &dead, (0..10).map(message).collect()).await;
+    }
+    disk.set_flush_time(FLUSH_TIME);
+
+    let sample_depths = async {
+        let mut depths = vec![0];
+        for _ in 0..200 {
+            // No other tenant is active.
+            node.background().inform([]);
+            tokio::time::sleep(FLUSH_TIME / 2).await;
+            depths.push(node.counts(&orders).await.expect("counted").visible);
+        }
+        depths
+    };
+    let (depths, ()) = join(sample_depths, begin(&node, &dead, &orders, None)).await;
+
+    let task = ended(&node).await;
+    assert_eq!((task.status, task.moved()), (MoveStatus::Completed, 1_250));
+    assert_eq!(depths.last(), Some(&1_250), "{depths:?}");
+    let largest_rise = depths.windows(2).map(|pair| pair[1] - pair[0]).max();
+    assert!(largest_rise > Some(200), "{depths:?}");
     node.stop().await;
 }
