@@ -37,8 +37,14 @@ const TICK: Duration = Duration::from_millis(100);
 /// How often to look for tasks when the metadata have not changed.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// Messages moved by one command. A partition moves no more within one entry.
+/// The most messages that a partition moves for one command.
 const STEP: usize = 100;
+
+/// A step has one command for each such part of a commit's duration. A fast disk therefore keeps short entries.
+const COMMAND_INTERVAL: Duration = Duration::from_millis(2);
+
+/// The most commands in one step, so that applying them stays short.
+const COMMANDS_MAX: usize = 10;
 
 /// Source queues that a partition is told of when it meets one that it does not know.
 const SOURCES_AT_ONCE: usize = 100;
@@ -60,6 +66,10 @@ struct Redrive {
     id: MoveTaskId,
     partition: PartitionId,
     state: Arc<Mutex<TaskState>>,
+    /// The shortest duration of a step that moved all its messages. Unlike an average, it does not grow with the load.
+    fastest_step: Duration,
+    /// The number of commands in the next step.
+    commands: usize,
 }
 
 /// An active task, as the metadata have it.
@@ -118,6 +128,8 @@ pub async fn supervise_redrives(view: Arc<ClusterView>) {
                         id,
                         partition,
                         state,
+                        fastest_step: Duration::MAX,
+                        commands: 1,
                     },
                 )
             }));
@@ -130,7 +142,7 @@ pub async fn supervise_redrives(view: Arc<ClusterView>) {
 impl Job for Redrive {
     const NAME: &'static str = "redrive";
     const LIMITS: JobLimits = JobLimits {
-        items: STEP,
+        items: STEP * COMMANDS_MAX,
         contended_items: STEP,
         item_bytes: 1 << 10,
         tenant_steps: 8,
@@ -154,7 +166,7 @@ impl Job for Redrive {
             }
             let allowance = self.state().allowance(&task, items_max);
             if allowance > 0 || !task.runs {
-                return Some(allowance.into());
+                return Some(items_max.min(usize::from(allowance) * self.commands));
             }
             let pause = self.state().until_next_message(&task);
             sleep(pause).await;
@@ -170,20 +182,7 @@ impl Job for Redrive {
             // Another partition has used the credit.
             return Step::Progress(TICK, None);
         }
-        let request = Request {
-            descriptor_version: task.version,
-            ..Request::new(
-                self.partition,
-                self.queue,
-                Operation::MoveBack { task: task.id, max },
-            )
-        };
-        let called = timeout(STEP_LIMIT, self.view.router.call(&request))
-            .await
-            .unwrap_or(Err(CallError::Unavailable { no_effect: false }))
-            .map(|routed| routed.reply);
-        self.state().refund(max - moved_at_most(&called, max));
-        match called {
+        match self.move_back(&task, max, commands_for(items)).await {
             Ok(Reply::MovedBack { now, total, done }) => {
                 let progress = MoveProgress { moved: total, done };
                 self.state().unreported.insert(self.partition, progress);
@@ -224,6 +223,55 @@ impl Redrive {
 
     fn state(&self) -> MutexGuard<'_, TaskState> {
         self.state.lock()
+    }
+
+    /// Runs commands for `max` messages each, and returns the latest progress, or else one of the failures. Each command
+    /// moves the oldest messages, so the order of the commands does not matter.
+    async fn move_back(
+        &mut self,
+        task: &Task,
+        max: u8,
+        commands: usize,
+    ) -> Result<Reply, CallError> {
+        let request = Request {
+            descriptor_version: task.version,
+            ..Request::new(
+                self.partition,
+                self.queue,
+                Operation::MoveBack { task: task.id, max },
+            )
+        };
+        let began = Instant::now();
+        let mut calls = Vec::with_capacity(commands);
+        for _ in 0..commands {
+            calls.push(self.call(&request, max));
+        }
+        let results = join_all(calls).await;
+        let is_full = results.iter().all(|result| {
+            matches!(result, Ok(Reply::MovedBack { now, .. }) if usize::from(*now) == STEP)
+        });
+        self.commands = 1;
+        // A rate is charged for only one command per step.
+        if is_full && task.rate.is_none() {
+            self.fastest_step = self.fastest_step.min(began.elapsed());
+            let intervals = self.fastest_step.as_micros() / COMMAND_INTERVAL.as_micros();
+            self.commands = (intervals as usize).clamp(1, COMMANDS_MAX);
+        }
+        let latest = results.into_iter().max_by_key(|result| match result {
+            Ok(Reply::MovedBack { now, total, done }) => Some((*total, *done, *now)),
+            Ok(_) | Err(_) => None,
+        });
+        latest.expect("a step has a command")
+    }
+
+    /// Runs one command for `max` messages, and refunds those that it did not move.
+    async fn call(&self, request: &Request, max: u8) -> Result<Reply, CallError> {
+        let called = timeout(STEP_LIMIT, self.view.router.call(request))
+            .await
+            .unwrap_or(Err(CallError::Unavailable { no_effect: false }))
+            .map(|routed| routed.reply);
+        self.state().refund(max - moved_at_most(&called, max));
+        called
     }
 
     /// Notes that this partition can move no more, and returns whether none can. Only then does the task fail.
@@ -289,6 +337,11 @@ impl Redrive {
             .await;
         true
     }
+}
+
+/// The number of commands in a step. It is rounded down, so that the step moves no more than its turn was charged for.
+fn commands_for(items: usize) -> usize {
+    (items / STEP).max(1)
 }
 
 /// The most messages that a step for `max` of them can have moved.
@@ -427,6 +480,11 @@ mod tests {
         assert_eq!(TaskState::new().allowance(&task, 1_000), 100);
         task.runs = false;
         assert_eq!(TaskState::new().allowance(&task, STEP), 0);
+    }
+
+    #[test]
+    fn a_step_moves_no_more_than_its_items() {
+        assert_eq!([0, 1, 101, 199, 200].map(commands_for), [1, 1, 1, 1, 2]);
     }
 
     #[test]
