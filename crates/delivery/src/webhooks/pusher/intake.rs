@@ -8,8 +8,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use hikyaku_cluster::{CallError, ReceiveError, ReceiveRequest, Received};
 use hikyaku_metadata::TenantState;
+use hikyaku_queue::SQS_BATCH_SIZE;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
@@ -20,8 +22,11 @@ use crate::webhooks::claim::{Claim, Class};
 /// The requests of one subscription at a time.
 const REQUESTS_MAX: usize = 32;
 
-/// The most messages of one receive.
-const BATCH: usize = 10;
+/// The most messages that a buffer hands out for one receive.
+const BATCH: usize = SQS_BATCH_SIZE as usize;
+
+/// The longest time that a receive waits for more permits.
+const GATHERING_MAX: Duration = Duration::from_millis(50);
 
 /// How long one probe of an empty buffer waits.
 const PROBE_WAIT: Duration = Duration::from_secs(20);
@@ -54,6 +59,7 @@ impl Pusher {
         let (mut reserved_bytes, mut next_at) = (RESERVED_BYTES_MIN, Instant::now());
         // The cost of a batch is unknown before its receive, so each turn is charged for the one before.
         let mut cost_bytes = REQUEST_COST_BYTES;
+        let mut has_backlog = false;
         loop {
             while let Some(ended) = deliveries.try_join_next() {
                 if ended.is_err() {
@@ -71,9 +77,15 @@ impl Pusher {
                 }
             }
             self.wait_until_active().await;
-            let permits = self.permits(reserved_bytes).await;
-            let bytes_max = permits.len() * reserved_bytes;
-            let receive = self.receive(permits.len(), bytes_max);
+            let batch_max = match std::mem::take(&mut has_backlog) {
+                true => REQUESTS_MAX,
+                false => BATCH,
+            };
+            let permits = self.permits(reserved_bytes, batch_max).await;
+            let began = Instant::now();
+            let smallest_receive = receive_sizes(permits.len()).min().unwrap_or(1);
+            let bytes_max = smallest_receive * reserved_bytes;
+            let receive = self.receive_concurrently(permits.len(), reserved_bytes);
             let in_turn = self
                 .node
                 .in_background_turn(self.buffer.tenant, cost_bytes, receive);
@@ -93,6 +105,8 @@ impl Pusher {
                 continue;
             };
             cost_bytes = received.len() * (REQUEST_COST_BYTES + largest);
+            has_backlog = received.len() == permits.len();
+            let uses_most_permits = has_backlog && received.len() > REQUESTS_MAX / 2;
             if let Some(rate) = self.rate() {
                 let due_at = next_at.max(Instant::now() - THROTTLE_SLACK);
                 next_at = due_at + Duration::from_secs(received.len() as u64) / rate;
@@ -109,7 +123,27 @@ impl Pusher {
                 deliveries.spawn(Arc::clone(&self).deliver(message, permit));
             }
             reserved_bytes = reservation_for(largest);
+            if uses_most_permits {
+                // A receive for the first free permit would spend a whole commit on one message.
+                let limit = began.elapsed().min(GATHERING_MAX);
+                timeout(limit, self.wait_for_fewer_requests_than(REQUESTS_MAX / 4))
+                    .await
+                    .ok();
+            }
         }
+    }
+
+    /// Receives up to `count` messages with concurrent receives, which can share a commit.
+    async fn receive_concurrently(
+        &self,
+        count: usize,
+        reserved_bytes: usize,
+    ) -> Result<Vec<Received>, ReceiveError> {
+        let mut receives = Vec::new();
+        for size in receive_sizes(count) {
+            receives.push(self.receive(size, size * reserved_bytes));
+        }
+        merge(join_all(receives).await)
     }
 
     /// Receives nothing if the tenant was suspended during the wait for slots or for a turn.
@@ -149,7 +183,7 @@ impl Pusher {
     }
 
     /// Waits for one permit, and adds those for a batch that are free now.
-    async fn permits(&self, bytes: usize) -> Vec<RequestPermit> {
+    async fn permits(&self, bytes: usize, batch_max: usize) -> Vec<RequestPermit> {
         self.wait_for_fewer_requests_than(REQUESTS_MAX).await;
         let mut acquiring = pin!(self.acquire(bytes));
         let first = match timeout(REPORT_AFTER, acquiring.as_mut()).await {
@@ -161,7 +195,7 @@ impl Pusher {
                 acquiring.await
             }
         };
-        let batch = self.rate().map_or(BATCH, batch_at);
+        let batch = self.rate().map_or(batch_max, batch_at).min(batch_max);
         let batch = batch.min(REQUESTS_MAX - self.requests());
         let budget = &self.delivery.webhook_budget;
         let additional = std::iter::from_fn(|| budget.try_acquire(self.claim(true), bytes));
@@ -221,6 +255,29 @@ impl Pusher {
     }
 }
 
+/// Divides a number of messages among receives.
+fn receive_sizes(count: usize) -> impl Iterator<Item = usize> {
+    (0..count)
+        .step_by(BATCH)
+        .map(move |start| BATCH.min(count - start))
+}
+
+/// The messages of all receives, or else the first error. A received message has used an attempt, so no error discards it.
+fn merge<T, E>(results: Vec<Result<Vec<T>, E>>) -> Result<Vec<T>, E> {
+    let mut messages = Vec::new();
+    let mut first_error = None;
+    for result in results {
+        match result {
+            Ok(received) => messages.extend(received),
+            Err(error) => first_error = first_error.or(Some(error)),
+        }
+    }
+    match first_error {
+        Some(error) if messages.is_empty() => Err(error),
+        Some(_) | None => Ok(messages),
+    }
+}
+
 /// What to reserve for the messages that follow one of this size.
 fn reservation_for(bytes: usize) -> usize {
     bytes.max(1).next_multiple_of(RESERVED_BYTES_MIN)
@@ -228,5 +285,26 @@ fn reservation_for(bytes: usize) -> usize {
 
 /// The size of a batch under a limit of requests per second: those of a tenth of a second.
 fn batch_at(rate: u32) -> usize {
-    (rate as usize / 10).clamp(1, BATCH)
+    (rate as usize / 10).max(1)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_receive_exceeds_the_batch_size_of_a_buffer() {
+        let sizes = |count| receive_sizes(count).collect::<Vec<_>>();
+        assert_eq!(sizes(1), [1]);
+        assert_eq!(sizes(10), [10]);
+        assert_eq!(sizes(REQUESTS_MAX), [10, 10, 10, 2]);
+    }
+
+    #[test]
+    fn a_failed_receive_does_not_discard_the_messages_of_the_others() {
+        let some = vec![Ok(vec![1]), Err("first"), Ok(vec![2])];
+        assert_eq!(merge(some), Ok(vec![1, 2]));
+        let none = vec![Ok(Vec::<u8>::new()), Err("first"), Err("second")];
+        assert_eq!(merge(none), Err("first"));
+    }
 }
