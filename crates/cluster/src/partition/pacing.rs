@@ -11,6 +11,11 @@ use tokio::time::Instant;
 /// Entries that may be in flight: the next one is gathered while the last ones reach their quorum.
 const ENTRIES_IN_FLIGHT: usize = 4;
 
+/// While commits are slow, one entry may be in flight for each such part of a commit's duration, up to a limit. With fast
+/// commits, more entries would only wait for a processor, ahead of the commands of quiet tenants.
+const ENTRY_INTERVAL: Duration = Duration::from_millis(4);
+const ENTRIES_IN_FLIGHT_MAX: u32 = 12;
+
 /// Entries in flight behind which a small one always waits. While one entry is being written and another waits for
 /// the next write, a third would wait for that same write.
 const ENTRIES_BEFORE_A_SMALL_ONE: usize = 2;
@@ -42,9 +47,18 @@ pub struct Pacing {
     outstanding: usize,
     /// Set from the completion of an entry until the next proposal, if the partition is busy.
     delay_until: Option<Instant>,
+    /// How long a commit takes without load. It falls at once, and rises gradually.
+    commit_time: Duration,
+    /// When the oldest entry in flight was proposed, if it measures `commit_time`.
+    measured_since: Option<Instant>,
 }
 
 impl Pacing {
+    /// Measures the commit of the next entry, which must be small and have no entry ahead of it.
+    pub fn measure_next(&mut self, now: Instant) {
+        self.measured_since = Some(now);
+    }
+
     /// Records an entry of so many commands.
     pub fn proposed(&mut self, commands: usize) {
         self.entries += 1;
@@ -55,6 +69,11 @@ impl Pacing {
     /// Records that such an entry was applied or has failed, while `waiting` commands wait.
     pub fn completed(&mut self, commands: usize, waiting: usize, now: Instant) {
         self.outstanding = (3 * self.outstanding + (self.commands + waiting) * SCALE) / 4;
+        if let Some(since) = self.measured_since.take() {
+            // With this limit, one stalled flush adds no entry.
+            let sample = (now - since).min(ENTRY_INTERVAL * ENTRIES_IN_FLIGHT_MAX);
+            self.commit_time = sample.min((self.commit_time * 3 + sample) / 4);
+        }
         self.entries -= 1;
         self.commands -= commands;
         let is_busy = self.outstanding >= BUSY_COMMANDS * SCALE;
@@ -64,7 +83,8 @@ impl Pacing {
     /// Whether the backlog is to be proposed now.
     pub fn is_due(&self, backlog: Backlog, now: Instant) -> bool {
         if !backlog.is_small {
-            return self.entries < ENTRIES_IN_FLIGHT;
+            return self.entries < ENTRIES_IN_FLIGHT
+                || ENTRY_INTERVAL * (self.entries as u32) < self.commit_time;
         }
         if backlog.commands >= self.outstanding / (2 * SCALE) {
             return self.entries < ENTRIES_BEFORE_A_SMALL_ONE;
@@ -138,6 +158,34 @@ mod tests {
             pacing.completed(1, 0, now);
         }
         assert!(pacing.is_due(small(1), now));
+    }
+
+    /// How many large entries may be in flight after measured commits of these durations.
+    fn window_after(commits_ms: &[u64]) -> usize {
+        let now = Instant::now();
+        let mut pacing = Pacing::default();
+        for commit_ms in commits_ms {
+            pacing.measure_next(now);
+            pacing.proposed(1);
+            pacing.completed(1, 0, now + Duration::from_millis(*commit_ms));
+        }
+        let large = Backlog {
+            commands: 1,
+            is_small: false,
+        };
+        while pacing.is_due(large, now) {
+            pacing.proposed(1);
+        }
+        pacing.entries
+    }
+
+    #[test]
+    fn more_entries_overlap_only_while_commits_stay_slow() {
+        assert_eq!(window_after(&[10; 20]), 4);
+        assert_eq!(window_after(&[30; 20]), 8);
+        assert_eq!(window_after(&[2_000; 20]), 12);
+        assert_eq!(window_after(&[2, 2, 2_000]), 4);
+        assert_eq!(window_after(&[60, 60, 60, 2]), 4);
     }
 
     #[test]

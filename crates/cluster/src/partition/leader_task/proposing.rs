@@ -39,6 +39,7 @@ impl LeaderTask {
             if is_slow && self.reject_receives_behind_reads() {
                 continue;
             }
+            let is_unloaded = self.proposals.is_empty() && is_small(&self.waiting);
             let time = self.entry_time();
             let batch_bytes = self.raft.peers().batch_bytes();
             let batch = match self.is_forced_next() {
@@ -52,6 +53,9 @@ impl LeaderTask {
             self.linger_until = None;
             match self.group.submit(batch.head, batch.bodies).await {
                 Ok(submitted) => {
+                    if is_unloaded {
+                        self.pacing.measure_next(Instant::now());
+                    }
                     self.pacing.proposed(calls.len());
                     self.proposals.push(Proposal { submitted, calls });
                 }
