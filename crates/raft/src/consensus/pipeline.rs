@@ -50,7 +50,7 @@ use crate::transport::sessions::PEER_BYTES;
 
 /// Entries of one group on their way to one peer and not answered, bytes: a slow replica keeps no
 /// more than this of the peer's budget.
-pub const GROUP_BYTES: usize = 4 << 20;
+pub const GROUP_BYTES: usize = 8 << 20;
 
 /// Requests of one group under way to one peer.
 const GROUP_REQUESTS: usize = 64;
