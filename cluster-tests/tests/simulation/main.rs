@@ -237,6 +237,8 @@ const CASES: &[Case] = cases! {
         limits::consumption::run;
     "long::scenario_limits_background_work_has_a_budget_and_fair_shares" =>
         limits::shares::run;
+    "long::scenario_limits_a_nearly_idle_tenant_slows_no_requests" =>
+        limits::throughput::requests;
     "long::scenario_limits_ticks_arrive_once_and_wait_during_a_suspension" =>
         limits::ticks::run;
     "long::scenario_limits_on_requests_and_connections_outlast_a_router_and_a_leader" =>

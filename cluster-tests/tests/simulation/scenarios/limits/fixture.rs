@@ -61,6 +61,15 @@ struct Failover {
 
 /// Runs the workloads, and then the final checks of every scenario.
 pub fn run(seed: u64, workloads: &'static [Workload]) -> Outcome {
+    run_prepared(seed, workloads, |_| {})
+}
+
+/// Like [`run`], after `prepare` has changed the cluster's disks or links.
+pub fn run_prepared(
+    seed: u64,
+    workloads: &'static [Workload],
+    prepare: impl FnOnce(&Driver),
+) -> Outcome {
     let topology = Topology {
         requires_signatures: true,
         // Many deliveries at once share an entry.
@@ -69,6 +78,7 @@ pub fn run(seed: u64, workloads: &'static [Workload]) -> Outcome {
     };
     let mut cluster = Driver::new(seed, topology);
     cluster.site.tenants.set_load(Load::Idle);
+    prepare(&cluster);
     let partition = PartitionId(cluster.rng.random_range(0..PARTITIONS));
     let (leader, followers) = cluster.roles(GroupKey::Partition(partition));
     let failover = Arc::<Failover>::default();

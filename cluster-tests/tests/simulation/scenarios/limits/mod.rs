@@ -5,7 +5,7 @@
 //! - [`shares`]: background work, and the resources that it holds, have a budget and a fair share.
 //!
 //! [`random`] checks the first two after random operations, and [`ticks`] the schedules of an active and a suspended tenant.
-//! [`rates`] checks the limits on requests and connections.
+//! [`rates`] checks the limits on requests and connections, and [`throughput`] what a nearly idle tenant costs a busy one.
 
 pub mod charges;
 pub mod consumption;
@@ -15,4 +15,5 @@ pub mod random;
 pub mod rates;
 pub mod shares;
 mod tenant;
+pub mod throughput;
 pub mod ticks;
