@@ -239,6 +239,8 @@ const CASES: &[Case] = cases! {
         limits::shares::run;
     "long::scenario_limits_a_nearly_idle_tenant_slows_no_requests" =>
         limits::throughput::requests;
+    "long::scenario_limits_a_nearly_idle_tenant_slows_no_fan_out" =>
+        limits::throughput::fan_out;
     "long::scenario_limits_ticks_arrive_once_and_wait_during_a_suspension" =>
         limits::ticks::run;
     "long::scenario_limits_on_requests_and_connections_outlast_a_router_and_a_leader" =>

@@ -8,7 +8,7 @@ use futures_util::future::join_all;
 use tokio::time::{Instant, sleep};
 
 use super::fixture::{self, Fixture, Workload};
-use super::tenant::{QUEUE, Target, Tenant};
+use super::tenant::{Format, QUEUE, Target, Tenant};
 use crate::runner::Outcome;
 
 /// The least throughput beside the other tenant, relative to the throughput without it.
@@ -31,12 +31,21 @@ const LIMIT_BYTES: u64 = 1 << 30;
 const SMALL_BYTES: u64 = 20;
 const LARGE_BYTES: u64 = 16 << 10;
 
+/// Twice as many outboxes as the smallest share has turns.
+const FAN_OUT_QUEUES: u64 = 48;
+
 const WARM_UP_ROUNDS: usize = 6;
 const MEASURED_ROUNDS: usize = 10;
 
 /// Small sends, large sends and round trips.
 pub fn requests(seed: u64) -> Outcome {
     const WORKLOADS: &[Workload] = &[|fixture| Box::pin(compare_requests(fixture))];
+    run(seed, WORKLOADS)
+}
+
+/// Raw and signed messages to many queues.
+pub fn fan_out(seed: u64) -> Outcome {
+    const WORKLOADS: &[Workload] = &[|fixture| Box::pin(compare_fan_out(fixture))];
     run(seed, WORKLOADS)
 }
 
@@ -70,6 +79,51 @@ async fn compare_requests(fixture: &Fixture) {
     })
     .await;
     busy.delete_queue(QUEUE).await;
+}
+
+async fn compare_fan_out(fixture: &Fixture) {
+    let busy = &Tenant::create(fixture, "busy", LIMIT_BYTES).await;
+    busy.create_topic("raw").await;
+    busy.create_topic("signed").await;
+    join_all((0..FAN_OUT_QUEUES).map(|number| async move {
+        let queue = format!("queue-{number}");
+        busy.create_queue(&queue).await;
+        for (topic, format) in [("raw", Format::Raw), ("signed", Format::Envelope)] {
+            let subscribed = busy.try_subscribe(&queue, (busy, topic), format).await;
+            subscribed.expect("the topic exists");
+        }
+    }))
+    .await;
+    let raw = async || deliver(fixture, busy, "raw").await;
+    let signed = async || deliver(fixture, busy, "signed").await;
+    compare(fixture, busy, async || {
+        // Shares of background work grow more slowly than the window of requests.
+        for _ in 0..WARM_UP_ROUNDS {
+            raw().await;
+            signed().await;
+        }
+        vec![
+            ("raw fan-out", time_clients(1, &raw).await),
+            ("signed fan-out", time_clients(1, &signed).await),
+        ]
+    })
+    .await;
+}
+
+/// Publishes a message, and waits until all its copies are delivered.
+async fn deliver(fixture: &Fixture, tenant: &Tenant<'_>, topic: &str) {
+    let delivered = || -> u64 {
+        fixture
+            .records()
+            .filter_map(|records| records.meter().totals().remove(&tenant.id))
+            .map(|totals| totals.quantities.deliveries)
+            .sum()
+    };
+    let expected = delivered() + FAN_OUT_QUEUES;
+    tenant.expect_room(Target::Topic(topic), SMALL_BYTES).await;
+    while delivered() < expected {
+        sleep(Duration::from_millis(1)).await;
+    }
 }
 
 /// Runs `measure` without and with a second tenant. It returns the name and the duration of each load.
