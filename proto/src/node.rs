@@ -698,6 +698,12 @@ pub struct DemandRequest {
     pub node: u64,
     #[prost(message, repeated, tag = "2")]
     pub tenants: ::prost::alloc::vec::Vec<TenantDemand>,
+    /// up to two tenants whose writes were delayed since the last request
+    #[prost(string, repeated, tag = "3")]
+    pub delayed_tenants: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// false before 0.22.0
+    #[prost(bool, tag = "4")]
+    pub reports_delays: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TenantDemand {
@@ -735,6 +741,12 @@ pub struct DemandResponse {
     /// up to two tenants with recent requests on any node
     #[prost(string, repeated, tag = "2")]
     pub active_tenants: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// up to two tenants whose writes were just delayed on any node
+    #[prost(string, repeated, tag = "3")]
+    pub delayed_tenants: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    /// false before 0.22.0
+    #[prost(bool, tag = "4")]
+    pub reports_delays: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TenantShares {

@@ -53,7 +53,7 @@ pub trait Job: Clone + Send + Sync + 'static {
 pub struct JobLimits {
     /// The most items in a step.
     pub items: usize,
-    /// The same while another tenant is active.
+    /// The same at the smallest share of background work.
     pub contended_items: usize,
     /// The work of an item as a number of bytes, for the cost of a turn.
     pub item_bytes: usize,
@@ -123,12 +123,17 @@ async fn run<J: Job>(view: Arc<ClusterView>, slots: [Arc<Semaphore>; 2], mut job
     let [mut progress_at, mut report_at] = [Instant::now(); 2];
     let mut items_max = limits.items;
     while let Some(tenant) = job.tenant() {
-        if view.background.is_contended(tenant) {
-            items_max = items_max.min(limits.contended_items);
-        }
+        let share = view.background.share(tenant);
+        let shared_items = share.map_or(limits.items, |share| {
+            (limits.contended_items as f64 * share) as usize
+        });
+        items_max = items_max.min(shared_items);
         let Some(items) = job.prepare(items_max).await else {
             return;
         };
+        if (shared_items..limits.items).contains(&items) {
+            view.background.note_limited(tenant);
+        }
         let step = {
             let _slots = (slots[0].acquire().await, slots[1].acquire().await);
             let weight = view.catalogue.limits_of(tenant).weight();

@@ -94,6 +94,7 @@ impl Gateway {
     pub fn set_node(&self, records: &Arc<Records>) -> Arc<Delivery> {
         let node = records.node();
         node.share_body_memory(self.limiter.bodies.clone());
+        node.report_delays_to(Arc::clone(&self.limiter.fair_queue));
         let connections = Arc::clone(&self.limiter.connections);
         node.count_connections_with(move |tenant| connections.of_tenant(tenant));
         let config = &self.config;

@@ -31,7 +31,16 @@ impl Activity {
 
     /// Up to two of the active tenants.
     pub fn tenants(&self, now: Instant) -> impl Iterator<Item = TenantId> + use<> {
+        self.tenants_within(ACTIVE_FOR, now)
+    }
+
+    /// Up to two of the tenants that were noted less than `age` ago.
+    pub fn tenants_within(
+        &self,
+        age: Duration,
+        now: Instant,
+    ) -> impl Iterator<Item = TenantId> + use<> {
         let known = self.previous.into_iter().chain(self.latest);
-        known.filter_map(move |(tenant, at)| (now < at + ACTIVE_FOR).then_some(tenant))
+        known.filter_map(move |(tenant, at)| (now < at + age).then_some(tenant))
     }
 }

@@ -2,6 +2,9 @@
 //!
 //! Such work loads every replica, so it is limited while another tenant is active anywhere in the cluster. It then runs
 //! in the turns of a [`FairQueue`], and the publishes that cause it are paced. A tenant that is alone waits for nothing.
+//!
+//! One factor per tenant, its *share*, multiplies all those limits. The share grows while a limit holds the tenant back, and
+//! is halved when another tenant is delayed anywhere in the cluster.
 
 #[cfg(test)]
 mod tests;
@@ -16,26 +19,37 @@ use tokio::runtime::Handle;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-use super::activity::Activity;
+use super::activity::{ACTIVE_FOR, Activity};
 use super::fair_queue::{FairQueue, NoTurn, Turn, WAIT_MAX};
-use super::scheduler::Work;
+use super::scale::{Growth, Scale};
+use super::scheduler::{SLOT, Work};
 
 /// How long the metadata leader's word on the active tenants holds. Without it, other tenants are assumed to be active.
 const ACTIVITY_LIFETIME: Duration = Duration::from_secs(5);
 
-/// The copies per second, runtime thread and unit of weight that a tenant's publishes may add. It is meant to be below what
-/// the relay delivers in its turns, so that pacing keeps backlogs, and with them checkpoints, small.
+/// The copies per second, runtime thread and unit of weight that a tenant's publishes may add at the smallest share. It is
+/// meant to be below what the relay delivers in its turns, so that pacing keeps backlogs, and with them checkpoints, small.
 const COPIES_PER_THREAD: u32 = 5_000;
 
 /// How far a tenant may be ahead of that rate.
 const COPIES_BURST: Duration = Duration::from_millis(250);
+
+/// Slow, because the report of a delay takes up to a second. A halved share recovers in 3 s.
+const SHARE_GROWTH: Growth = Growth {
+    acceleration: 0.15,
+    rate_max: 1.5,
+    factor_max: 64.0,
+};
+
+/// How long the metadata leader names a delayed tenant: a little longer than the time between two reports of a node.
+pub const DELAY_LIFETIME: Duration = Duration::from_millis(600);
 
 /// The background work of a node.
 #[derive(Default)]
 pub struct Background {
     queue: Arc<FairQueue>,
     state: Mutex<State>,
-    /// Notified whenever a decision depends on the active tenants.
+    /// Notified whenever a decision depends on the active tenants, or a delay is to be reported.
     pub needs_activity: Notify,
 }
 
@@ -46,6 +60,14 @@ struct State {
     informed_at: Option<Instant>,
     /// When the copies of each tenant so far would end at the highest rate.
     paced_until: BTreeMap<TenantId, Instant>,
+    shares: BTreeMap<TenantId, Share>,
+    /// The tenants that were delayed in this process since its last report.
+    unreported_delays: Activity,
+}
+
+struct Share {
+    scale: Scale,
+    used_at: Instant,
 }
 
 /// The use of a node's turns for background work.
@@ -61,7 +83,74 @@ pub struct BackgroundLoad {
     pub slots_max: u64,
 }
 
+impl State {
+    fn is_informed(&self, now: Instant) -> bool {
+        self.informed_at
+            .is_some_and(|at| now < at + ACTIVITY_LIFETIME)
+    }
+
+    /// A share starts at its minimum. It returns there when it is unused, or when delays could go unnoticed.
+    fn scale_of(&mut self, tenant: TenantId, now: Instant) -> &mut Scale {
+        let is_informed = self.is_informed(now);
+        let is_valid = |share: &Share| is_informed && now < share.used_at + ACTIVE_FOR;
+        if !self.shares.get(&tenant).is_some_and(is_valid) {
+            self.shares.retain(|_, share| is_valid(share));
+        }
+        let share = self.shares.entry(tenant).or_insert_with(|| Share {
+            scale: Scale::new(now),
+            used_at: now,
+        });
+        share.used_at = now;
+        &mut share.scale
+    }
+}
+
 impl Background {
+    /// The factor, of at least 1, for all limits on a tenant's background work. `None` if no other tenant is active.
+    pub fn share(&self, tenant: TenantId) -> Option<f64> {
+        self.is_contended(tenant)
+            .then(|| self.state().scale_of(tenant, Instant::now()).factor())
+    }
+
+    /// Grows a tenant's share, because the share has held work back.
+    pub fn note_limited(&self, tenant: TenantId) {
+        let now = Instant::now();
+        self.state().scale_of(tenant, now).grow(SHARE_GROWTH, now);
+    }
+
+    /// Acts on a delay in this process, and keeps it for the next report.
+    pub(super) fn note_delay(&self, tenant: TenantId, now: Instant) {
+        let mut state = self.state();
+        let is_known = state
+            .unreported_delays
+            .tenants(now)
+            .any(|known| known == tenant);
+        state.unreported_delays.note(tenant, now);
+        drop(state);
+        if !is_known {
+            self.yield_to(tenant);
+            self.needs_activity.notify_one();
+        }
+    }
+
+    /// Up to two tenants that were delayed in this process since the last call.
+    pub(super) fn take_delays(&self) -> Vec<TenantId> {
+        let delays = std::mem::take(&mut self.state().unreported_delays);
+        delays.tenants(Instant::now()).collect()
+    }
+
+    /// Halves the shares of all tenants but the delayed one.
+    pub(super) fn yield_to(&self, delayed: TenantId) {
+        let now = Instant::now();
+        let mut state = self.state();
+        for (tenant, share) in &mut state.shares {
+            if *tenant != delayed {
+                let factor = share.scale.factor() / 2.0;
+                share.scale.reduce_to(factor, DELAY_LIFETIME, now);
+            }
+        }
+    }
+
     /// Notes the tenants that the metadata leader knows to be active.
     pub fn inform(&self, active: impl IntoIterator<Item = TenantId>) {
         let (mut state, now) = (self.state(), Instant::now());
@@ -80,18 +169,18 @@ impl Background {
     pub fn is_contended(&self, tenant: TenantId) -> bool {
         self.needs_activity.notify_one();
         let (state, now) = (self.state(), Instant::now());
-        let is_informed = state
-            .informed_at
-            .is_some_and(|at| now < at + ACTIVITY_LIFETIME);
-        !is_informed || state.activity.tenants(now).any(|active| active != tenant)
+        !state.is_informed(now) || state.activity.tenants(now).any(|active| active != tenant)
     }
 
     /// Waits for a turn to process so many bytes. The turn is empty if the tenant is alone.
     pub async fn turn(&self, tenant: TenantId, weight: u32, bytes: usize) -> Turn {
         let turn = Turn::default();
-        if self.is_contended(tenant) {
-            turn.wait(&self.queue, tenant, weight, Work::Other { bytes })
-                .await;
+        if let Some(share) = self.share(tenant) {
+            let slot_parts = (SLOT as f64 / share) as u64;
+            let work = Work::Job { bytes, slot_parts };
+            if turn.wait(&self.queue, tenant, weight, work).await {
+                self.note_limited(tenant);
+            }
         }
         turn
     }
@@ -106,13 +195,17 @@ impl Background {
         if !state.paced_until.contains_key(&tenant) {
             state.paced_until.retain(|_, until| *until > now);
         }
+        let share = state.scale_of(tenant, now).factor();
         let until = state.paced_until.entry(tenant).or_insert(now);
         let delay = until.saturating_duration_since(now + COPIES_BURST);
         if delay > WAIT_MAX {
             return Err(NoTurn);
         }
-        *until = now.max(*until)
-            + Duration::from_secs(copies.into()) / (COPIES_PER_THREAD * threads) / weight;
+        let length = Duration::from_secs(copies.into()) / (COPIES_PER_THREAD * threads) / weight;
+        *until = now.max(*until) + length.div_f64(share);
+        if !delay.is_zero() {
+            state.scale_of(tenant, now).grow(SHARE_GROWTH, now);
+        }
         Ok(delay)
     }
 

@@ -2,6 +2,8 @@
 //!
 //! A turn is never held while the gateway waits for the client, so a slow client delays no one. It lapses if the request
 //! takes long, so that a long poll, an election or a slow partition does not keep other requests waiting.
+//!
+//! The [`Window`] decides how many requests have a turn at once. A queue of background work keeps the smallest window.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -16,11 +18,12 @@ use tokio::time::{Instant, sleep, timeout};
 
 use super::activity::Activity;
 use super::scheduler::{BYTES_PER_COST, Grant, Scheduler, Work};
+use super::window::{Usage, Window, Write};
 
 /// How long a request waits for a turn before it is throttled: well below the read timeouts of the AWS SDKs.
 pub(super) const WAIT_MAX: Duration = Duration::from_secs(10);
 
-/// How long a turn lasts, apart from the time for its cost: longer than a commit on a busy cluster.
+/// The least time that a turn lasts, apart from the time for its cost.
 const TURN: Duration = Duration::from_millis(20);
 
 /// The same for a long poll, which is probably parked by then.
@@ -40,6 +43,7 @@ struct State {
     activity: Activity,
     waiting: usize,
     waited: Duration,
+    window: Window,
 }
 
 /// The turn of one request. It is empty until it is taken, and stays empty while only one tenant is active.
@@ -75,6 +79,12 @@ enum Arrival<'a> {
 }
 
 impl State {
+    /// Passes the window's size to the scheduler.
+    fn resize(&mut self) {
+        self.scheduler.resize_window(self.window.extra_slots());
+        self.dispatch();
+    }
+
     /// Starts as many waiting requests as there is room for.
     fn dispatch(&mut self) {
         while let Some((waiter, grant)) = self.scheduler.start_next() {
@@ -94,6 +104,7 @@ impl Default for FairQueue {
             activity: Activity::default(),
             waiting: 0,
             waited: Duration::ZERO,
+            window: Window::new(Instant::now()),
         }))
     }
 }
@@ -122,6 +133,18 @@ impl FairQueue {
         self.state().scheduler.slots()
     }
 
+    /// Adapts the window to the latency of a write.
+    pub(super) fn adapt_window(&self, write: Write, now: Instant) {
+        let mut state = self.state();
+        if !state.activity.is_contended(now) {
+            return;
+        }
+        let (slots, _) = state.scheduler.slots();
+        let is_full = state.scheduler.lacks_slots();
+        state.window.adapt(write, Usage { slots, is_full });
+        state.resize();
+    }
+
     /// `None` while only one tenant is active.
     fn arrive(
         &self,
@@ -134,10 +157,16 @@ impl FairQueue {
         // An unverified request may be from the only active tenant.
         if tenant != TenantId::NONE {
             state.activity.note(tenant, now);
+            let cost = match work {
+                Work::Other { bytes } => 1 + bytes / BYTES_PER_COST,
+                Work::Receive | Work::MetadataWrite | Work::Job { .. } => 1,
+            };
+            state.window.note_request(tenant, cost as u32, now);
         }
         if !state.activity.is_contended(now) {
             return None;
         }
+        state.resize();
         Some(self.start_or_enqueue(&mut state, tenant, weight(), work))
     }
 
@@ -194,15 +223,17 @@ impl Turn {
         Ok(())
     }
 
-    /// Waits for a turn however long that takes, whether or not the queue has seen another tenant.
+    /// Waits for a turn however long that takes, whether or not the queue has seen another tenant. Returns whether it had
+    /// to wait.
     pub(super) async fn wait(
         &self,
         queue: &Arc<FairQueue>,
         tenant: TenantId,
         weight: u32,
         work: Work,
-    ) {
+    ) -> bool {
         let arrival = queue.start_or_enqueue(&mut queue.state(), tenant, weight, work);
+        let has_waited = matches!(arrival, Arrival::Waiting(_));
         let grant = match arrival {
             Arrival::Started(grant) => grant,
             Arrival::Waiting(mut waiting) => {
@@ -211,6 +242,7 @@ impl Turn {
             }
         };
         self.hold(queue, grant);
+        has_waited
     }
 
     fn hold(&self, queue: &Arc<FairQueue>, grant: Grant) {
@@ -238,7 +270,7 @@ impl Turn {
             let lapsed = Box::pin(async {
                 sleep(POLL_TURN + Duration::from_millis(cost).min(TURN_EXTENSION_MAX)).await;
                 if !is_long_poll() {
-                    sleep(TURN - POLL_TURN).await;
+                    sleep(TURN - POLL_TURN + self.extension()).await;
                 }
             });
             tokio::select! {
@@ -268,6 +300,17 @@ impl Turn {
                 .charge_response(taken.tenant, Work::Other { bytes }, bytes);
             state.dispatch();
         }
+    }
+
+    /// Lets a turn last twice the target latency, so that the window counts ordinary requests until they complete.
+    /// A turn grows no more than the window has, so stuck requests never free their slots at a lower rate.
+    fn extension(&self) -> Duration {
+        self.taken().as_ref().map_or(Duration::ZERO, |taken| {
+            let state = taken.queue.state();
+            let longest = TURN * state.scheduler.window_factor();
+            let length = longest.min(2 * state.window.mean_target());
+            length.saturating_sub(TURN).min(TURN_EXTENSION_MAX)
+        })
     }
 
     fn cost(&self) -> Option<u64> {
@@ -324,6 +367,7 @@ mod tests {
     use std::pin::pin;
 
     use futures_util::FutureExt;
+    use futures_util::future::join_all;
 
     use super::*;
     use crate::limits::activity::ACTIVE_FOR;
@@ -341,6 +385,50 @@ mod tests {
         let turn = Turn::default();
         turn.take(queue, TenantId::DEFAULT, || 1, work).await?;
         Ok(turn)
+    }
+
+    /// A queue that has served eight clients with large requests of 10 ms.
+    async fn grown() -> Arc<FairQueue> {
+        let queue = contended();
+        join_all((0..8).map(|_| async {
+            for _ in 0..50 {
+                let _turn = take(&queue, LARGE).await.unwrap();
+                let latency = Duration::from_millis(10);
+                sleep(latency).await;
+                let write = Write {
+                    latency,
+                    unqueued_latency: latency,
+                    slots: 16,
+                };
+                queue.adapt_window(write, Instant::now());
+            }
+        }))
+        .await;
+        queue
+    }
+
+    /// The turns of as many large requests as start without waiting.
+    fn fill(queue: &Arc<FairQueue>) -> Vec<Turn> {
+        std::iter::from_fn(|| take(queue, LARGE).now_or_never()?.ok()).collect()
+    }
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn turns_are_extended_only_in_a_grown_window() {
+        let queue = contended();
+        let write = Write {
+            latency: Duration::from_secs(1),
+            unqueued_latency: Duration::from_secs(1),
+            slots: 1,
+        };
+        queue.adapt_window(write, Instant::now());
+        assert_eq!(fill(&queue)[0].extension(), Duration::ZERO);
+        assert!(fill(&grown().await)[0].extension() > Duration::ZERO);
+    }
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn the_window_grows_until_no_request_waits() {
+        assert_eq!(fill(&contended()).len(), 1);
+        assert_eq!(fill(&grown().await).len(), 8);
     }
 
     #[tokio::test(crate = "seeded", start_paused = true)]

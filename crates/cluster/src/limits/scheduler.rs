@@ -1,10 +1,10 @@
 //! Weighted fair scheduling of requests among tenants, by start-time fair queuing. It has no clock and does no I/O.
 //!
-//! A request in progress occupies slots of a fixed window, which keeps the queues behind the gateway short. It also
+//! A request in progress occupies slots of a window, which keeps the queues behind the gateway short. It also
 //! advances its tenant's virtual time by its cost divided by the tenant's weight. The waiting tenant with the earliest
 //! virtual time goes next; a tenant's own requests start in the order of their arrival.
 //!
-//! Invariants: the used slots are those of the grants that were not released, and at most twice the window. A tenant
+//! Invariants: the used slots are those of the grants that were not released, and at most twice the largest window. A tenant
 //! is in `ready` exactly if its first waiting request lacks nothing but slots.
 
 #[cfg(test)]
@@ -20,17 +20,20 @@ pub const BYTES_PER_COST: usize = 8 << 10;
 /// The cost of a metadata write, which every node and router applies.
 const METADATA_WRITE_COST: u64 = 32;
 
+/// Slots are counted in so many parts, because a job of a tenant with a large share occupies less than a slot.
+pub const SLOT: u64 = 256;
+
 /// The slots of a metadata write, which mostly waits.
-const METADATA_WRITE_SLOTS: u64 = 2;
+const METADATA_WRITE_SLOTS: u64 = 2 * SLOT;
 
 /// The most slots that one request occupies. The smallest window holds one such request, and small ones beside it.
-const REQUEST_SLOTS_MAX: u64 = 16;
+pub const REQUEST_SLOTS_MAX: u64 = 16;
 
-/// The window for each runtime thread, in slots: a few milliseconds of work.
-const SLOTS_PER_THREAD: u64 = 12;
+/// The smallest window for each runtime thread, in slots: a few milliseconds of work.
+const SLOTS_PER_THREAD: u64 = 12 * SLOT;
 
 /// A tenant within its share may occupy this many slots even if the window is full.
-const QUIET_SLOTS: u64 = 4;
+const QUIET_SLOTS: u64 = 4 * SLOT;
 
 /// The unused share that a tenant keeps, as a cost. It covers the time between a response and the next request.
 const CREDIT_MAX: u64 = 64;
@@ -48,6 +51,13 @@ pub enum Work {
     Receive,
     /// It changes the metadata. A tenant has one in progress at a time.
     MetadataWrite,
+    /// Background work.
+    Job {
+        /// About how much it processes.
+        bytes: usize,
+        /// The parts of a slot that each unit of its cost occupies.
+        slot_parts: u64,
+    },
     /// Any other request.
     Other {
         /// The size of its body.
@@ -67,6 +77,7 @@ pub struct Grant {
 
 /// The requests that wait or are in progress. `W` identifies a waiting request to the caller.
 pub struct Scheduler<W> {
+    window_min: u64,
     window: u64,
     used_slots: u64,
     /// The latest virtual time at which a request started.
@@ -113,14 +124,19 @@ impl<W> Flow<W> {
         match work {
             Work::Receive => 1 + self.response_cost,
             Work::MetadataWrite => METADATA_WRITE_COST,
-            Work::Other { bytes } => 1 + cost_of_bytes(bytes),
+            Work::Other { bytes } | Work::Job { bytes, .. } => 1 + cost_of_bytes(bytes),
         }
     }
 
     fn slots(&self, work: Work) -> u64 {
         match work {
             Work::MetadataWrite => METADATA_WRITE_SLOTS,
-            Work::Receive | Work::Other { .. } => self.expected_cost(work).min(REQUEST_SLOTS_MAX),
+            Work::Receive | Work::Other { .. } => {
+                self.expected_cost(work).min(REQUEST_SLOTS_MAX) * SLOT
+            }
+            Work::Job { slot_parts, .. } => {
+                self.expected_cost(work).min(REQUEST_SLOTS_MAX) * slot_parts
+            }
         }
     }
 }
@@ -128,8 +144,10 @@ impl<W> Flow<W> {
 impl<W> Scheduler<W> {
     /// A scheduler for a process with this many runtime threads.
     pub fn new(threads: usize) -> Self {
+        let window_min = SLOTS_PER_THREAD * threads.max(2) as u64;
         Self {
-            window: SLOTS_PER_THREAD * threads.max(2) as u64,
+            window_min,
+            window: window_min,
             used_slots: 0,
             now: u128::from(CREDIT_MAX) * TIME_PER_COST,
             flows: BTreeMap::new(),
@@ -141,7 +159,22 @@ impl<W> Scheduler<W> {
 
     /// The slots that are in use, and the most that can be.
     pub fn slots(&self) -> (u64, u64) {
-        (self.used_slots, 2 * self.window)
+        (self.used_slots.div_ceil(SLOT), 2 * self.window / SLOT)
+    }
+
+    /// Sets the window to so many slots above its minimum.
+    pub fn resize_window(&mut self, extra_slots: u64) {
+        self.window = self.window_min + extra_slots * SLOT;
+    }
+
+    /// How many times the smallest window fits into the current one.
+    pub fn window_factor(&self) -> u32 {
+        (self.window / self.window_min) as u32
+    }
+
+    /// Whether a request waits only for slots.
+    pub fn lacks_slots(&self) -> bool {
+        !self.ready.is_empty()
     }
 
     /// Starts a request that need not wait. Otherwise the caller passes it to [`Self::enqueue`].
@@ -202,7 +235,7 @@ impl<W> Scheduler<W> {
             match grant.work {
                 Work::MetadataWrite => flow.is_writing_metadata = false,
                 Work::Receive => flow.response_cost /= 2,
-                Work::Other { .. } => {}
+                Work::Other { .. } | Work::Job { .. } => {}
             }
         });
     }

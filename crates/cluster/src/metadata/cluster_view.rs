@@ -40,7 +40,7 @@ pub struct ClusterView {
     /// The faults that this process has detected.
     pub conditions: Arc<Conditions>,
     /// Shares background work between tenants.
-    pub background: Background,
+    pub background: Arc<Background>,
     /// The machine's clocks.
     pub clock: Arc<dyn Clock>,
     /// The source of randomness.

@@ -33,6 +33,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
 use crate::limits::creations::Creations;
+use crate::limits::fair_queue::FairQueue;
 use crate::queue_reports::QueueReports;
 use hikyaku_metadata::{JoinNode, JoinNodeError};
 use hikyaku_raft::{DiskSpace, RaftNode};
@@ -92,6 +93,11 @@ impl Node {
     /// Counts message bodies in this memory, which the listener for clients uses too.
     pub fn share_body_memory(&self, memory: BodyMemory) {
         self.view.router.share_body_memory(memory);
+    }
+
+    /// Lets the latency of writes size the window of this queue of requests.
+    pub fn report_delays_to(&self, requests: Arc<FairQueue>) {
+        self.view.router.delays.report_to(requests);
     }
 
     /// Memory that message bodies take now, in bytes.

@@ -37,6 +37,8 @@ use crate::encryption::data_keys::DataKeys;
 use crate::encryption::monitor::monitor_keys;
 use crate::issuers::fetcher::{Fetcher, IssuerClient};
 use crate::issuers::requests::Issuers;
+use crate::limits::background::Background;
+use crate::limits::delays::Delays;
 use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::rejections::LimitRejections;
 use crate::limits::tenants::reports::DemandReports;
@@ -97,19 +99,21 @@ impl Node {
         let partitions = (0..settings.partitions).map(PartitionId);
         let routes =
             partitions.map(|it| Arc::new(GroupRoute::new(group_of(it), Arc::clone(&parts.clock))));
+        let queues = Arc::clone(&catalogue);
+        let owner_of = move |queue| Some(queues.get(queue)?.tenant);
+        let background = Arc::new(Background::default());
         let (router, unread) = Router::new(
             settings.node,
             routes.collect(),
             parts.peers.clone(),
             Arc::clone(&parts.entropy),
             settings.request_budget,
+            Delays::new(Arc::clone(&background), owner_of.clone()),
         );
         let router = Arc::new(router);
-        let queues = Arc::clone(&catalogue);
-        let owner_of = move |queue| Some(queues.get(queue)?.tenant);
         let view = Arc::new(ClusterView {
             snapshots: Default::default(),
-            background: Default::default(),
+            background,
             node: settings.node,
             peers: parts.peers.clone(),
             router: Arc::clone(&router),

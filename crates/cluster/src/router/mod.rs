@@ -41,6 +41,7 @@ use tokio::time::Instant;
 use crate::clock::millis;
 use crate::consumer::Consumer;
 use crate::limits::body_memory::BodyMemory;
+use crate::limits::delays::{Commit, Delays};
 use crate::limits::log_limit::LogLimit;
 use crate::partition::{Delivered, NoRoom, PartitionHandle, is_probe};
 use crate::ports::Entropy;
@@ -80,6 +81,7 @@ pub struct Router {
     budget: Duration,
     unread: UnreadReceives,
     load: Load,
+    pub(crate) delays: Delays,
     in_flight: InFlight,
     /// The memory of the listener for clients. A node without one uses `unlimited`.
     body_memory: OnceLock<BodyMemory>,
@@ -90,12 +92,13 @@ pub struct Router {
 impl Router {
     /// `routes` are in order of the partitions' numbers. `budget` is how long a caller waits for a leader.
     /// The receiver belongs to [`return_unread::return_unread`].
-    pub fn new(
+    pub(crate) fn new(
         node: u64,
         routes: Vec<Arc<PartitionRoute>>,
         peers: Peers,
         entropy: Arc<dyn Entropy>,
         budget: Duration,
+        delays: Delays,
     ) -> (Self, mpsc::Receiver<UnreadReceive>) {
         let (unread, waiting) = UnreadReceives::new();
         let router = Self {
@@ -106,6 +109,7 @@ impl Router {
             entropy,
             budget,
             unread,
+            delays,
             in_flight: InFlight::default(),
             body_memory: OnceLock::new(),
             unlimited: BodyMemory::unlimited(),
@@ -257,6 +261,9 @@ impl Router {
                             receive = guard.answered().unwrap_or(receive);
                         }
                         let Found { reply, delivered } = found?;
+                        if attempts == 1 {
+                            self.measure(request, &reply, started);
+                        }
                         return Ok(Routed {
                             reply,
                             delivered,
@@ -279,6 +286,25 @@ impl Router {
             }
             wait_for_change(route, pause).await;
         }
+    }
+
+    /// Measures the latency of a write. That of a receive also depends on reads and on the arrival of messages.
+    fn measure(&self, request: &Request, reply: &Reply, started: Instant) {
+        if !matches!(
+            reply,
+            Reply::Sent(_) | Reply::Deleted(_) | Reply::Emitted(_)
+        ) {
+            return;
+        }
+        let now = Instant::now();
+        let commit = Commit {
+            partition: request.partition,
+            queue: request.queue,
+            body_bytes: request.bodies.iter().map(|body| body.len()).sum(),
+            is_delete: matches!(reply, Reply::Deleted(_)),
+            latency: now - started,
+        };
+        self.delays.observe(commit, now);
     }
 
     async fn attempt(

@@ -55,9 +55,13 @@ impl Job for TickJob {
             rule_timers::reconcile(&self.delivery, &source).await;
         }
         let count = self.delivery.count_due(&source, self.partition, items_max);
-        if count > 0 && node.is_contended(source.tenant) {
+        if count > 0
+            && let Some(share) = node.background().share(source.tenant)
+        {
             let weight = node.catalogue().limits_of(source.tenant).weight();
-            self.pacer.wait(count, weight).await;
+            if self.pacer.wait(count, f64::from(weight) * share).await {
+                node.background().note_limited(source.tenant);
+            }
         }
         (count > 0).then_some(count)
     }

@@ -20,11 +20,14 @@ use crate::cpu_bound;
 /// A slice ends with the first step that completes after this time.
 const SLICE: Duration = Duration::from_millis(3);
 
-/// While other tenants are active, a job pauses between slices for this part of the last one's time. Threads that wake
+/// From this share of background work on, a tenant gets all slots and does not pause.
+const FULL_SHARE: f64 = 2.0;
+
+/// Below the full share, a job pauses between slices for this part of the last one's time. Threads that wake
 /// on a busy core would otherwise wait for the kernel to preempt the job.
 const PAUSE_RATIO: f64 = 0.5;
 
-/// One slot for each thread of the runtime. While other tenants are active, a tenant gets half of them.
+/// One slot for each thread of the runtime. Below the full share, a tenant gets half of them.
 #[derive(Default)]
 pub struct CpuSlots {
     shared: OnceLock<Semaphore>,
@@ -55,7 +58,12 @@ impl CpuSlots {
         steps: usize,
         step: impl FnMut(usize) -> T,
     ) -> Vec<T> {
-        self.run_in_slices(tenant, node.is_contended(tenant), SLICE, steps, step)
+        let share = node.background().share(tenant);
+        let is_contended = share.is_some_and(|share| share < FULL_SHARE);
+        if is_contended {
+            node.background().note_limited(tenant);
+        }
+        self.run_in_slices(tenant, is_contended, SLICE, steps, step)
             .await
     }
 
@@ -133,7 +141,7 @@ mod tests {
     }
 
     #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
-    async fn a_tenant_gets_all_slots_only_while_it_is_alone() {
+    async fn a_tenant_gets_all_slots_only_without_contention() {
         let jobs = [TenantId::DEFAULT; 2];
         assert_eq!(order_of(&jobs, false).await, [0, 1, 0, 1]);
         assert_eq!(order_of(&jobs, true).await, [0, 0, 1, 1]);

@@ -66,3 +66,24 @@ async fn publishes_are_delayed_by_their_tenants_copies_and_then_throttled() {
     sleep(Duration::from_secs(1)).await;
     assert!(background.pace(NOISY, 1, per_second).is_ok());
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_share_grows_with_its_copies_until_another_tenant_is_delayed() {
+    let background = with_active(&[NOISY, QUIET]);
+    let end = Instant::now() + Duration::from_secs(2);
+    while Instant::now() < end {
+        sleep(background.pace(NOISY, 1, 1_000).unwrap()).await;
+    }
+    let grown = background.share(NOISY).unwrap();
+    assert!(grown > 8.0, "{grown}");
+
+    background.note_delay(NOISY, Instant::now());
+    assert_eq!(background.share(NOISY), Some(grown));
+
+    background.note_delay(QUIET, Instant::now());
+    assert_eq!(background.share(NOISY), Some(grown / 2.0));
+    assert_eq!(background.take_delays(), [NOISY, QUIET]);
+
+    sleep(ACTIVITY_LIFETIME).await;
+    assert_eq!(background.share(NOISY), Some(1.0));
+}

@@ -141,7 +141,7 @@ fn quiet_tenants_together_are_bounded() {
     for number in 0..500 {
         server.submit(tenant(number), 1, SMALL, 1);
     }
-    assert_eq!(server.running.len() as u64, 2 * server.scheduler.window);
+    assert_eq!(server.running.len() as u64, server.scheduler.slots().1);
 }
 
 #[test]

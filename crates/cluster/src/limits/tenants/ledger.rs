@@ -11,6 +11,7 @@ use tokio::time::Instant;
 use super::rates::{RATES, RateLimit, Report, SENT_BYTES, Shares, TenantLoad};
 use super::shared_bucket::SharedBucket;
 use crate::limits::activity::Activity;
+use crate::limits::background::DELAY_LIFETIME;
 
 /// A report counts this long, which allows for one lost report at the slow interval.
 const REPORT_LIFETIME: Duration = Duration::from_secs(5);
@@ -26,6 +27,7 @@ pub struct Ledger(Mutex<State>);
 struct State {
     tenants: BTreeMap<TenantId, Account>,
     activity: Activity,
+    delays: Activity,
     swept_at: Option<Instant>,
 }
 
@@ -75,6 +77,15 @@ impl Ledger {
     /// Up to two tenants with recent requests on any node.
     pub fn active_tenants(&self, now: Instant) -> Vec<TenantId> {
         self.lock().activity.tenants(now).collect()
+    }
+
+    /// Records the tenants that were delayed on one node. Returns up to two that were just delayed on any node.
+    pub fn exchange_delays(&self, delayed: &[TenantId], now: Instant) -> Vec<TenantId> {
+        let mut state = self.lock();
+        for tenant in delayed {
+            state.delays.note(*tenant, now);
+        }
+        state.delays.tenants_within(DELAY_LIFETIME, now).collect()
     }
 
     /// The sum of the current reports of a tenant.

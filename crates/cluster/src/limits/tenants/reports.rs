@@ -90,22 +90,39 @@ impl DemandReports {
 
     async fn send(&self, reports: &[Report]) -> Option<Vec<Shares>> {
         let (node, leader) = (self.view.node, self.view.control.route().leader().node?);
+        let delayed = self.view.background.take_delays();
         if leader == node {
             let shares = self.record(node, reports)?;
             let active = self.ledger.active_tenants(Instant::now());
             self.view.background.inform(active);
+            for tenant in self.ledger.exchange_delays(&delayed, Instant::now()) {
+                self.view.background.yield_to(tenant);
+            }
             return Some(shares);
         }
         let tenants = reports.iter().map(report_to_wire).collect();
-        let request = wire::DemandRequest { node, tenants };
+        let request = wire::DemandRequest {
+            node,
+            tenants,
+            delayed_tenants: delayed.iter().map(ToString::to_string).collect(),
+            reports_delays: true,
+        };
         let peers = &self.view.peers;
         let response = peers.report_demand(leader, request, RESPONSE_TIMEOUT).await;
         let response = response
             .inspect_err(|error| tracing::debug!(leader, %error, "failed to report demand"));
         let response = response.ok()?;
-        let active = response.active_tenants.iter();
-        let active = active.filter_map(|tenant| TenantId::parse(tenant).ok());
-        self.view.background.inform(active);
+        self.view
+            .background
+            .inform(parse_tenants(&response.active_tenants));
+        // A leader before 0.22.0 knows no delays, so any active tenant may be delayed.
+        let delayed = match response.reports_delays {
+            true => &response.delayed_tenants,
+            false => &response.active_tenants,
+        };
+        for tenant in parse_tenants(delayed) {
+            self.view.background.yield_to(tenant);
+        }
         Some(response.tenants.iter().map(shares_from_wire).collect())
     }
 
@@ -125,7 +142,15 @@ impl DemandReports {
         let reports: Option<Vec<Report>> = request.tenants.iter().map(report_from_wire).collect();
         let shares = reports.and_then(|reports| self.record(request.node, &reports));
         let active = self.ledger.active_tenants(Instant::now());
+        // A node before 0.22.0 measures no delays, so any of its tenants may be delayed.
+        let delayed = match request.reports_delays {
+            true => parse_tenants(&request.delayed_tenants),
+            false => parse_tenants(request.tenants.iter().map(|demand| &demand.tenant)),
+        };
+        let delayed = self.ledger.exchange_delays(&delayed, Instant::now());
         wire::DemandResponse {
+            delayed_tenants: delayed.iter().map(ToString::to_string).collect(),
+            reports_delays: true,
             active_tenants: active.iter().map(ToString::to_string).collect(),
             tenants: shares.iter().flatten().map(shares_to_wire).collect(),
         }
@@ -189,6 +214,12 @@ impl DemandReports {
             connections: load.connections,
         })
     }
+}
+
+fn parse_tenants<'a>(ids: impl IntoIterator<Item = &'a String>) -> Vec<TenantId> {
+    ids.into_iter()
+        .filter_map(|id| TenantId::parse(id).ok())
+        .collect()
 }
 
 fn report_to_wire(report: &Report) -> wire::TenantDemand {

@@ -41,7 +41,7 @@ impl Lane<'_> {
         let share = Arc::clone(&self.relays.of(destination.partition).backlogged_lanes);
         let lanes = Arc::strong_count(&share) - 1;
         let lane = Self {
-            batch_factor: (BATCH_FACTOR_MAX / lanes).max(1),
+            batch_factor: self.cap_by_share(destination, (BATCH_FACTOR_MAX / lanes).max(1)),
             ..self
         };
         let larger = lane.next_batch(destination);
@@ -49,5 +49,20 @@ impl Lane<'_> {
             *batch = larger;
         }
         (lane, Some(share))
+    }
+
+    /// Limits a batch factor to the share of background work that the queue's owner has.
+    fn cap_by_share(self, destination: Destination, factor: usize) -> usize {
+        let Some(queue) = self.node.catalogue().get(destination.queue) else {
+            return 1;
+        };
+        let background = self.node.background();
+        match background.share(queue.tenant) {
+            Some(share) if (share as usize) < factor => {
+                background.note_limited(queue.tenant);
+                share as usize
+            }
+            Some(_) | None => factor,
+        }
     }
 }

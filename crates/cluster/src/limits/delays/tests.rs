@@ -1,0 +1,68 @@
+use super::*;
+
+fn commit(partition: u32, latency_ms: u64) -> Commit {
+    Commit {
+        partition: PartitionId(partition),
+        queue: QueueId(1),
+        body_bytes: 0,
+        is_delete: false,
+        latency: Duration::from_millis(latency_ms),
+    }
+}
+
+/// A detector that has measured one write of 10 ms, and then writes of 60 ms for ten seconds.
+fn after_slow_writes(interval_ms: usize) -> Detector {
+    let start = Instant::now();
+    let mut detector = Detector::new(start);
+    detector.measure(commit(0, 10), start);
+    for elapsed_ms in (0..10_000).step_by(interval_ms) {
+        detector.measure(commit(0, 60), start + Duration::from_millis(elapsed_ms));
+    }
+    detector
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_slower_disk_becomes_the_baseline() {
+    let detector = after_slow_writes(10);
+    assert_eq!(detector.baselines[&PartitionId(0)].latency.as_millis(), 60);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_lasting_flood_does_not_become_the_baseline() {
+    // Twenty writes are in progress, so even the smallest window holds this flood.
+    let mut detector = after_slow_writes(3);
+    assert_eq!(detector.baselines[&PartitionId(0)].latency.as_millis(), 10);
+    assert_eq!(detector.update_baseline(commit(1, 60)).as_millis(), 20);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn only_frequent_lateness_exceeds_the_allowance() {
+    let start = Instant::now();
+    let mut detector = Detector::new(start);
+    let lateness = LATENESS_PER_SECOND * 2 / 3;
+    let exceeded = [0, 1_000, 1_100, 2_100].map(|elapsed_ms| {
+        detector.exceeds_allowance(
+            TenantId::DEFAULT,
+            lateness,
+            start + Duration::from_millis(elapsed_ms),
+        )
+    });
+    assert_eq!(exceeded, [false, false, true, false]);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_lingering_delete_is_not_late() {
+    for is_delete in [true, false] {
+        let background = Arc::new(Background::default());
+        let delays = Delays::new(Arc::clone(&background), |_| Some(TenantId::DEFAULT));
+        delays.observe(commit(0, 1), Instant::now());
+        let slower = Commit {
+            is_delete,
+            ..commit(0, 7)
+        };
+        for _ in 0..200 {
+            delays.observe(slower, Instant::now());
+        }
+        assert_eq!(background.take_delays().is_empty(), is_delete);
+    }
+}
