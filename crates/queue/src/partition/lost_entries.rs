@@ -3,25 +3,13 @@
 //! Their commands were made for a state that had the lost entries. Where that matters, a message is rather delivered
 //! twice than dropped. Only one replica applies these rules, and all replicas then start from its checkpoint.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use super::Partition;
+use super::after_loss::AfterLoss;
 use super::forced::NO_MESSAGE;
 use crate::command::{Command, Operation};
 use crate::descriptor::{Descriptor, QueueState};
 use crate::format::{Feature, FormatLevel};
-use crate::ids::{Name, QueueId};
-
-/// What a partition needs to apply the entries behind lost ones.
-#[derive(Debug, Clone, Default)]
-pub(super) struct AfterLoss {
-    /// The number of bodies in each of those entries, by index.
-    body_counts: BTreeMap<u64, u32>,
-    /// The descriptors that the metadata has now.
-    descriptors: BTreeMap<QueueId, Descriptor>,
-    /// The indexes of the entries with messages for a queue whose descriptor is unknown.
-    rejected: BTreeSet<u64>,
-}
+use crate::ids::Name;
 
 impl Partition {
     /// Prepares for an entry whose predecessor is lost. The effect lasts until the state is read from a checkpoint.

@@ -8,6 +8,7 @@
 //! Invariants: log time never falls; a queue has a slice or a tombstone, not both; `due_queues`, the agenda and
 //! the estimate of memory follow every change of a slice.
 
+mod after_loss;
 mod agenda;
 mod backup;
 mod checkpoint;
@@ -48,8 +49,8 @@ use crate::requests::Requests;
 use crate::shared::Shared;
 use crate::slice::Slice;
 use crate::slice::timers::NextWork;
+use after_loss::AfterLoss;
 use agenda::Agenda;
-use lost_entries::AfterLoss;
 use time_of_day::TimeOfDay;
 use transfers::Transfers;
 
