@@ -204,12 +204,12 @@ async fn run_node(
             operators.set_founding(&storage.founding);
             storage.raft.peers().clone()
         }
-        None => Peers::supervised(
-            platform.supervisor(),
-            Arc::clone(&net),
-            Identity::new(platform.new_node_id()),
-            [],
-        ),
+        None => {
+            let identity = Identity::new(platform.new_node_id());
+            let peers = Peers::supervised(platform.supervisor(), Arc::clone(&net), identity, []);
+            peers.set_message_bytes_max(config.raft.message_bytes_max);
+            peers
+        }
     };
     let id = peers.identity().node();
     let traces = Exporter::start(&config, id, &clients)?;
