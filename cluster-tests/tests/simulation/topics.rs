@@ -12,11 +12,14 @@ use hikyaku_cluster_tests::workload::{Client, Production, Progress};
 
 use super::queue_owners;
 use super::queues::{Dialer, Kind, create_queue, full_name};
-use super::retry::retry;
+use super::retry::{Retry, retry};
 
 /// Of each topic in a random run: with this pause between batches, they last as long as the faults.
 const MESSAGES: usize = 300;
 const PAUSE: Duration = Duration::from_millis(400);
+
+/// Of each further round, if no publish was acknowledged.
+const LATE_MESSAGES: usize = 30;
 
 const MESSAGE_GROUPS: usize = 4;
 
@@ -71,8 +74,8 @@ impl Fanout {
     /// Publishes messages whose bodies begin with `name`, while each queue has a consumer.
     pub async fn publish(&self, name: &str, messages: usize, pause: Duration) {
         let is_fifo = self.topic.queue.ends_with(".fifo");
-        let production = Production {
-            name: format!("{}-{name}", self.topic.queue),
+        let production = |suffix: &str, messages| Production {
+            name: format!("{}-{name}{suffix}", self.topic.queue),
             messages,
             body_bytes: 40,
             message_groups: if is_fifo { MESSAGE_GROUPS } else { 0 },
@@ -83,12 +86,20 @@ impl Fanout {
             Client::new(self.dialer.clone(), target.clone(), Arc::clone(&progress))
         };
         let publisher = async {
-            client(&self.topic).produce(production).await;
+            client(&self.topic).produce(production("", messages)).await;
+            // A standard publish is not retried, and an outage that needs a recovery can outlast all of them.
+            let mut attempts = Retry::new("no publish was acknowledged");
+            let mut round = 0;
+            while progress.acknowledged() == 0 {
+                attempts.after(&self.topic.queue).await;
+                round += 1;
+                let late = production(&format!("-late{round}"), messages.min(LATE_MESSAGES));
+                client(&self.topic).produce(late).await;
+            }
             progress.stop();
         };
         let consumers = self.queues.iter().map(|it| client(it).consume(CONSUMPTION));
         join(publisher, join_all(consumers)).await;
-        assert!(progress.acknowledged() > 0, "no publish was acknowledged");
     }
 
     /// Drains all queues at once, so that all await the same messages.
