@@ -111,7 +111,7 @@ class Production(ManyTenants):
             super().start_router(f"{name}{number}", router_port)
 
     def security_flags(self, is_router: bool) -> Command:
-        flags = [*super().security_flags(is_router)]
+        flags = [*super().security_flags(is_router), "--topics-allowed-networks", "127.0.0.1/32"]
         flags += ["--auth-accept-any-credentials", json.dumps("signatures" not in self.conditions)]
         flags += ["--encryption-on-bootstrap", json.dumps("encryption" in self.conditions)]
         return [*flags, *tls_flags(is_router)] if self.tls else flags

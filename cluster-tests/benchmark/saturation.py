@@ -11,7 +11,7 @@ import secrets
 import signal
 import subprocess
 import time
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
@@ -19,26 +19,31 @@ from functools import partial
 from typing import Any
 
 from conditions import Production
+from endpoint import Endpoint
 from measure import OVERRUN_SECONDS, read_counters
-from processes import BenchmarkError, Command, idle_cpu_seconds, read_lines, spawn
+from processes import BenchmarkError, Command, idle_cpu_seconds, read_lines, spawn, wait_until
 from signed import Tenant, send_all
 from tenancy import CONNECTIONS
 
 # Of each tenant, each with its own queues: one for each router. One router gets both, so that the load is the same.
 GENERATORS = 2
-SUBSCRIPTIONS = 10
-DEAD_LETTERS = 20_000
+# The messages that wait before a measurement.
+QUEUE_BACKLOG = 20_000
+WEBHOOK_BACKLOG = 5_000
+BATCH_SIZE = 10
 
 
 @dataclass(frozen=True)
 class BusyLoad:
-    # "send", "round trip", "fan-out" or "redrive".
+    # "send", "round trip", "fan-out", "redrive", "replay" or "webhook".
     kind: str
     # Of one tenant.
     connections: int = 0
     body_bytes: int = 1024
     batch: int = 1
     flags: str = ""
+    # Of each topic of a fan-out.
+    subscriptions: int = 10
 
 
 BUSY_LOADS = {
@@ -49,6 +54,9 @@ BUSY_LOADS = {
     "batches": BusyLoad("round trip", 96, batch=10),
     "fifo": BusyLoad("round trip", 384, flags="--fifo --groups 10000"),
     "redrive": BusyLoad("redrive"),
+    "replay": BusyLoad("replay"),
+    "webhook": BusyLoad("webhook"),
+    "raw-large": BusyLoad("fan-out", 16, body_bytes=64 * 1024, flags="--topic raw", subscriptions=1),
     "large": BusyLoad("send", 32, body_bytes=100 * 1024),
 }
 
@@ -137,7 +145,7 @@ def load_flags(run: Run) -> list[str]:
     connections = math.ceil(run.connections / GENERATORS)
     flags = f"--json --body-bytes {load.body_bytes} --batch {load.batch} {load.flags}"
     flags += " --body-format json --attributes 2" if run.json_bodies else ""
-    flags += f" --queues {SUBSCRIPTIONS}" if load.kind == "fan-out" else ""
+    flags += f" --queues {load.subscriptions}" if load.kind == "fan-out" else ""
     if load.kind == "round trip":
         # A consumer makes two calls per message. The constant backlog keeps producers from outpacing consumers.
         producers = math.ceil(connections / 3)
@@ -178,9 +186,10 @@ def stop_all(generators: Sequence[LoadGenerator]) -> list[Any]:
 
 
 def saturate(cluster: Production, run: Run, tenants: Sequence[Tenant]) -> Sample:
-    """Each tenant runs the load. Only the cluster's busy tenant can run a fan-out or a redrive."""
-    if run.load.kind == "redrive":
-        return redrive(cluster, run)
+    """Each tenant runs the load. Only the cluster's busy tenant can run a fan-out or a backlog."""
+    backlogs = {"redrive": redrive, "replay": replay, "webhook": webhook}
+    if run.load.kind in backlogs:
+        return backlogs[run.load.kind](cluster, run)
     rates = []
     with ExitStack() as stack:
         generators = [
@@ -206,32 +215,82 @@ def saturate(cluster: Production, run: Run, tenants: Sequence[Tenant]) -> Sample
 
 
 def redrive(cluster: Production, run: Run) -> Sample:
-    """One move task, from its first message until the time is up or it has moved all."""
+    """One move task."""
     tenant = cluster.busy_tenant
     source = f"source-{secrets.token_hex(4)}"
     dead_letters = f"{source}-dead"
     policy = json.dumps({"deadLetterTargetArn": tenant.arn("sqs", dead_letters), "maxReceiveCount": 1})
     cluster.sqs("CreateQueue", QueueName=dead_letters)
     cluster.sqs("CreateQueue", QueueName=source, Attributes={"RedrivePolicy": policy})
-    entries = [{"Id": str(number), "MessageBody": "x" * run.load.body_bytes} for number in range(10)]
-    batch = tenant.sqs("SendMessageBatch", QueueUrl=dead_letters, Entries=entries)
-    send_all(cluster.node_ports, [batch] * (DEAD_LETTERS // len(entries)), CONNECTIONS)
+    fill(cluster, run, dead_letters)
 
     cluster.sqs(
         "StartMessageMoveTask", SourceArn=tenant.arn("sqs", dead_letters), DestinationArn=tenant.arn("sqs", source)
     )
-    before = await_depth(cluster, source, 1, OVERRUN_SECONDS)
-    meter = Meter(cluster)
-    moved = await_depth(cluster, source, DEAD_LETTERS, run.seconds) - before
-    sample = Sample([moved / (time.monotonic() - meter.counters.time)], meter.usage())
+    sample = measure_backlog(cluster, run, partial(depth, cluster, source), QUEUE_BACKLOG)
     for queue in (dead_letters, source):
         cluster.sqs("DeleteQueue", QueueUrl=queue)
     return sample
 
 
-def await_depth(cluster: Production, queue: str, wanted: int, seconds: int) -> int:
-    """Returns the depth once it is as wanted, or the time is up."""
+def replay(cluster: Production, run: Run) -> Sample:
+    """One replay of a queue's history to another queue."""
+    source = f"history-{secrets.token_hex(4)}"
+    target = f"{source}-copies"
+    cluster.sqs("CreateQueue", QueueName=source, Attributes={"Hikyaku.HistorySeconds": "3600"})
+    cluster.sqs("CreateQueue", QueueName=target)
+    fill(cluster, run, source)
+
+    account = cluster.busy_tenant.account
+    cluster.administer("queue", "replay", source, "--from", "start", "--to", target, "--detach", "--tenant", account)
+    sample = measure_backlog(cluster, run, partial(depth, cluster, target), QUEUE_BACKLOG)
+    for queue in (source, target):
+        cluster.sqs("DeleteQueue", QueueUrl=queue)
+    return sample
+
+
+def webhook(cluster: Production, run: Run) -> Sample:
+    """One HTTP subscription with raw messages."""
+    tenant = cluster.busy_tenant
+    name = f"webhook-{secrets.token_hex(4)}"
+    topic = tenant.arn("sns", name)
+    raw = {"Attributes.entry.1.key": "RawMessageDelivery", "Attributes.entry.1.value": "true"}
+    entries = {}
+    for number in range(1, BATCH_SIZE + 1):
+        entries[f"PublishBatchRequestEntries.member.{number}.Id"] = str(number)
+        entries[f"PublishBatchRequestEntries.member.{number}.Message"] = "x" * run.load.body_bytes
+
+    with closing(Endpoint()) as endpoint:
+        subscribe = tenant.sns("Subscribe", TopicArn=topic, Protocol="http", Endpoint=endpoint.url, **raw)
+        send_all(cluster.node_ports, [tenant.sns("CreateTopic", Name=name), subscribe])
+        wait_until(lambda: bool(endpoint.token), cluster.servers)
+        send_all(cluster.node_ports, [tenant.sns("ConfirmSubscription", TopicArn=topic, Token=endpoint.token)])
+        batch = tenant.sns("PublishBatch", TopicArn=topic, **entries)
+        send_all(cluster.node_ports, [batch] * (WEBHOOK_BACKLOG // BATCH_SIZE), CONNECTIONS)
+
+        endpoint.is_open = True
+        sample = measure_backlog(cluster, run, lambda: endpoint.responses, WEBHOOK_BACKLOG)
+        send_all(cluster.node_ports, [tenant.sns("DeleteTopic", TopicArn=topic)])
+    return sample
+
+
+def fill(cluster: Production, run: Run, queue: str) -> None:
+    entries = [{"Id": str(number), "MessageBody": "x" * run.load.body_bytes} for number in range(BATCH_SIZE)]
+    batch = cluster.busy_tenant.sqs("SendMessageBatch", QueueUrl=queue, Entries=entries)
+    send_all(cluster.node_ports, [batch] * (QUEUE_BACKLOG // BATCH_SIZE), CONNECTIONS)
+
+
+def measure_backlog(cluster: Production, run: Run, count_arrived: Callable[[], int], total: int) -> Sample:
+    """Measures from the first message until the time is up or all have arrived."""
+    before = await_count(count_arrived, 1, OVERRUN_SECONDS)
+    meter = Meter(cluster)
+    arrived = await_count(count_arrived, total, run.seconds) - before
+    return Sample([arrived / (time.monotonic() - meter.counters.time)], meter.usage())
+
+
+def await_count(count: Callable[[], int], wanted: int, seconds: int) -> int:
+    """Returns the count once it is as wanted, or the time is up."""
     deadline = time.monotonic() + seconds
-    while (messages := depth(cluster, queue)) < wanted and time.monotonic() < deadline:
+    while (messages := count()) < wanted and time.monotonic() < deadline:
         time.sleep(0.05)
     return messages
