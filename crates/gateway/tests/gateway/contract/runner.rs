@@ -59,8 +59,8 @@ pub async fn hold(rows: usize, text: &str) {
 /// A small log that takes messages of 1 MiB.
 pub fn room_for_large_messages() -> LogConfig {
     LogConfig {
-        segment_bytes: 8 << 20,
-        max_entry_bytes: 2 << 20,
+        segment_bytes: 16 << 20,
+        max_entry_bytes: 4 << 20,
         max_batch_bytes: 2 << 20,
         purge_budget_bytes: 64 << 20,
         cache_bytes: 8 << 20,

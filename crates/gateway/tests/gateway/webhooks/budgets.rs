@@ -152,3 +152,47 @@ async fn a_suspension_holds_webhooks_without_using_a_retry() {
     assert_eq!(of_bob.respond(500).await.body, "held");
     assert_eq!(of_bob.respond(200).await.body, "held");
 }
+
+#[tokio::test(crate = "seeded")]
+async fn messages_are_prefetched_for_a_fast_endpoint_without_more_concurrent_requests() {
+    const REQUESTS_MAX: usize = 32;
+    let fixture = Fixture::start().await;
+    let (mut receiver, arn) = fixture.confirmed(raw_with_one_retry()).await;
+    let entries: Vec<_> = (0..10)
+        .map(|id| json!({ "Id": id.to_string(), "Message": "x" }))
+        .collect();
+    let batch = json!({ "TopicArn": TOPIC, "PublishBatchRequestEntries": entries });
+    let mut published = 80;
+    for _ in 0..published / 10 {
+        fixture.sns("PublishBatch", batch.clone()).await;
+    }
+    let mut hanging = Vec::new();
+    for _ in 1..REQUESTS_MAX {
+        hanging.push(receiver.pending().await);
+    }
+
+    // The one remaining request gets prompt responses, and the backlog stays constant.
+    let mut responses = 0;
+    while usage_of_alice(&fixture).requests <= REQUESTS_MAX {
+        assert!(responses < 2_000, "no message is prefetched");
+        fixture.publish("x").await;
+        published += 1;
+        receiver.respond(200).await;
+        responses += 1;
+    }
+    hanging.push(receiver.pending().await);
+    fixture
+        .described(&arn, json!({ "Delivered": responses }))
+        .await;
+    assert!(!receiver.has_request());
+
+    for request in hanging {
+        request.respond(200);
+    }
+    for _ in responses + REQUESTS_MAX..published {
+        receiver.respond(200).await;
+    }
+    fixture
+        .described(&arn, json!({ "Delivered": published, "Backlog": 0 }))
+        .await;
+}
