@@ -56,13 +56,6 @@ impl Lane<'_> {
         let Some(queue) = self.node.catalogue().get(destination.queue) else {
             return 1;
         };
-        let background = self.node.background();
-        match background.share(queue.tenant) {
-            Some(share) if (share as usize) < factor => {
-                background.note_limited(queue.tenant);
-                share as usize
-            }
-            Some(_) | None => factor,
-        }
+        self.node.cap_by_share(queue.tenant, factor)
     }
 }
