@@ -124,13 +124,8 @@ impl Lane<'_> {
         }
     }
 
-    /// The limit for the bodies of a batch.
+    /// The limit for the items of a batch with their overhead, and for their rendered bodies.
     fn batch_bytes(self) -> usize {
-        (BATCH_BYTES_MAX * self.batch_factor).min(self.node.peers().batch_bytes())
-    }
-
-    /// The limit for the items of a batch with their overhead, in bytes.
-    fn batch_weight(self) -> usize {
         (BATCH_BYTES_MAX * self.batch_factor).min(self.node.peers().message_bytes_max() / 4)
     }
 
@@ -140,15 +135,12 @@ impl Lane<'_> {
             .relays
             .of(self.source.partition())
             .taken_by(destination);
-        let mut weights = Budget::new(self.batch_weight());
-        let mut bodies = Budget::new(self.batch_bytes());
+        let mut weights = Budget::new(self.batch_bytes());
         self.source.group().with_machine(|machine| {
             let items = machine.0.outboxes().items_after(destination, taken);
             let items = items
                 .take(DELIVERED_MAX * self.batch_factor)
-                .take_while(|item| {
-                    weights.take(weight(item)) && bodies.take(item.size_bytes as usize)
-                });
+                .take_while(|item| weights.take(weight(item)));
             items.map(|it| (*it, machine.0.sequence_of(it))).collect()
         })
     }
