@@ -376,6 +376,15 @@ impl Lane<'_> {
 
     fn note_taken(self, destination: Destination, batch: &[(Item, u64)]) {
         self.advance(destination, batch);
+        let replayed = batch
+            .iter()
+            .filter(|(item, _)| item.purpose == Purpose::Replay);
+        if replayed.count() >= DELIVERED_MAX {
+            self.relays
+                .of(self.source.partition())
+                .needs_trim
+                .notify_one();
+        }
         let dead_letters = batch
             .iter()
             .filter(|(item, _)| item.purpose == Purpose::DeadLetter);

@@ -24,7 +24,7 @@ use hikyaku_queue::{Destination, Operation, PartitionId, QueueId, Reply};
 use crate::Delivery;
 use lane::Lane;
 
-/// How long taken items wait for a trim. The statistics of subscriptions lag as much.
+/// How long taken items wait for a trim, at most. The statistics of subscriptions lag as much.
 const TRIM_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The most outboxes in one trim.
@@ -102,9 +102,11 @@ fn has_more(lane: Lane<'_>, destination: Destination) -> bool {
 
 /// After a pause, commits a trim, which removes the taken items from their outboxes.
 async fn trim_later(lane: Lane<'_>) {
-    tokio::time::sleep(TRIM_INTERVAL).await;
     let source = lane.source.partition();
     let state = lane.relays.of(source);
+    tokio::time::timeout(TRIM_INTERVAL, state.needs_trim.notified())
+        .await
+        .ok();
     let all: Vec<_> = state
         .taken()
         .iter()

@@ -37,6 +37,8 @@ pub struct Relays {
 pub struct PartitionRelay {
     /// Notified when a destination has taken items.
     pub(super) progress: Notify,
+    /// Notified after a large batch of a replay, because a replay pauses while many of its copies are not trimmed.
+    pub(super) needs_trim: Notify,
     /// Limits the batches that are on their way *to* this partition.
     pub(super) window: Semaphore,
     /// Each lane that is sending a backlog *to* this partition holds a clone.
@@ -50,6 +52,7 @@ impl Relays {
     pub fn new(partitions: usize) -> Self {
         let relay = |_| PartitionRelay {
             progress: Notify::new(),
+            needs_trim: Notify::new(),
             window: Semaphore::new(WINDOW_BYTES as usize),
             backlogged_lanes: Arc::default(),
             taken: Mutex::default(),

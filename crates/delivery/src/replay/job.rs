@@ -40,7 +40,7 @@ pub(super) struct ReplayJob {
 impl Job for ReplayJob {
     const NAME: &'static str = "replay";
     const LIMITS: JobLimits = JobLimits {
-        items: 500,
+        items: 1_000,
         contended_items: 128,
         item_bytes: 2 << 10,
         tenant_steps: 2,
