@@ -704,6 +704,9 @@ pub struct DemandRequest {
     /// false before 0.22.0
     #[prost(bool, tag = "4")]
     pub reports_delays: bool,
+    /// up to two tenants that wrote steadily since the last request
+    #[prost(string, repeated, tag = "5")]
+    pub steady_tenants: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TenantDemand {
@@ -747,6 +750,9 @@ pub struct DemandResponse {
     /// false before 0.22.0
     #[prost(bool, tag = "4")]
     pub reports_delays: bool,
+    /// up to two tenants that recently wrote steadily on any node
+    #[prost(string, repeated, tag = "5")]
+    pub steady_tenants: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct TenantShares {

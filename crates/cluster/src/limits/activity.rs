@@ -29,6 +29,11 @@ impl Activity {
         self.previous.is_some_and(|(_, at)| now < at + ACTIVE_FOR)
     }
 
+    /// Whether a tenant other than this one is active.
+    pub fn has_other_than(&self, tenant: TenantId, now: Instant) -> bool {
+        self.tenants(now).any(|active| active != tenant)
+    }
+
     /// Up to two of the active tenants.
     pub fn tenants(&self, now: Instant) -> impl Iterator<Item = TenantId> + use<> {
         self.tenants_within(ACTIVE_FOR, now)

@@ -4,12 +4,13 @@
 //! in the turns of a [`FairQueue`], and the publishes that cause it are paced. A tenant that is alone waits for nothing.
 //!
 //! One factor per tenant, its *share*, multiplies all those limits. The share grows while a limit holds the tenant back, and
-//! is halved when another tenant is delayed anywhere in the cluster.
+//! is halved when another tenant is delayed anywhere in the cluster. Beside a steady tenant it grows slowly.
 
 #[cfg(test)]
 mod tests;
 
 use std::collections::BTreeMap;
+use std::mem::take;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
@@ -41,6 +42,12 @@ const SHARE_GROWTH: Growth = Growth {
     factor_max: 64.0,
 };
 
+/// Beside a steady tenant, a share exceeds the harmless value by at most a sixth before the report of the delay arrives.
+const CAUTIOUS_GROWTH: Growth = Growth {
+    rate_max: 0.15,
+    ..SHARE_GROWTH
+};
+
 /// How long the metadata leader names a delayed tenant: a little longer than the time between two reports of a node.
 pub const DELAY_LIFETIME: Duration = Duration::from_millis(600);
 
@@ -63,11 +70,24 @@ struct State {
     shares: BTreeMap<TenantId, Share>,
     /// The tenants that were delayed in this process since its last report.
     unreported_delays: Activity,
+    /// The tenants that write steadily anywhere in the cluster.
+    steady: Activity,
+    /// The tenants that were steady in this process since its last report.
+    unreported_steady: Activity,
+}
+
+/// What processes have measured. Two tenants of each kind tell every tenant whether there is another.
+#[derive(Default)]
+pub struct Findings {
+    pub steady: Vec<TenantId>,
+    pub delayed: Vec<TenantId>,
 }
 
 struct Share {
     scale: Scale,
     used_at: Instant,
+    /// Whether another tenant was steady when the share was last used.
+    is_cautious: bool,
 }
 
 /// The use of a node's turns for background work.
@@ -89,19 +109,37 @@ impl State {
             .is_some_and(|at| now < at + ACTIVITY_LIFETIME)
     }
 
-    /// A share starts at its minimum. It returns there when it is unused, or when delays could go unnoticed.
-    fn scale_of(&mut self, tenant: TenantId, now: Instant) -> &mut Scale {
+    /// A share starts at its minimum. It returns there when it is unused, when delays could go unnoticed, and when another
+    /// tenant becomes steady.
+    fn share_of(&mut self, tenant: TenantId, now: Instant) -> &mut Share {
         let is_informed = self.is_informed(now);
         let is_valid = |share: &Share| is_informed && now < share.used_at + ACTIVE_FOR;
         if !self.shares.get(&tenant).is_some_and(is_valid) {
             self.shares.retain(|_, share| is_valid(share));
         }
+        let is_cautious = self.steady.has_other_than(tenant, now);
         let share = self.shares.entry(tenant).or_insert_with(|| Share {
             scale: Scale::new(now),
             used_at: now,
+            is_cautious,
         });
+        if is_cautious && !share.is_cautious {
+            share.scale = Scale::new(now);
+        }
+        share.is_cautious = is_cautious;
         share.used_at = now;
-        &mut share.scale
+        share
+    }
+}
+
+impl Share {
+    fn grow(&mut self, now: Instant) {
+        let growth = if self.is_cautious {
+            CAUTIOUS_GROWTH
+        } else {
+            SHARE_GROWTH
+        };
+        self.scale.grow(growth, now);
     }
 }
 
@@ -109,13 +147,13 @@ impl Background {
     /// The factor, of at least 1, for all limits on a tenant's background work. `None` if no other tenant is active.
     pub fn share(&self, tenant: TenantId) -> Option<f64> {
         self.is_contended(tenant)
-            .then(|| self.state().scale_of(tenant, Instant::now()).factor())
+            .then(|| self.state().share_of(tenant, Instant::now()).scale.factor())
     }
 
     /// Grows a tenant's share, because the share has held work back.
     pub fn note_limited(&self, tenant: TenantId) {
         let now = Instant::now();
-        self.state().scale_of(tenant, now).grow(SHARE_GROWTH, now);
+        self.state().share_of(tenant, now).grow(now);
     }
 
     /// Acts on a delay in this process, and keeps it for the next report.
@@ -133,14 +171,36 @@ impl Background {
         }
     }
 
-    /// Up to two tenants that were delayed in this process since the last call.
-    pub(super) fn take_delays(&self) -> Vec<TenantId> {
-        let delays = std::mem::take(&mut self.state().unreported_delays);
-        delays.tenants(Instant::now()).collect()
+    /// Acts on a tenant that is steady in this process, and keeps the tenant for the next report.
+    pub(super) fn note_steady(&self, tenant: TenantId, now: Instant) {
+        let mut state = self.state();
+        state.activity.note(tenant, now);
+        state.steady.note(tenant, now);
+        state.unreported_steady.note(tenant, now);
+    }
+
+    /// The findings of this process since the last call.
+    pub(super) fn take_findings(&self) -> Findings {
+        let now = Instant::now();
+        let mut state = self.state();
+        Findings {
+            steady: take(&mut state.unreported_steady).tenants(now).collect(),
+            delayed: take(&mut state.unreported_delays).tenants(now).collect(),
+        }
+    }
+
+    /// Acts on the findings of the whole cluster.
+    pub(super) fn learn(&self, findings: &Findings) {
+        for tenant in &findings.steady {
+            self.state().steady.note(*tenant, Instant::now());
+        }
+        for tenant in &findings.delayed {
+            self.yield_to(*tenant);
+        }
     }
 
     /// Halves the shares of all tenants but the delayed one.
-    pub(super) fn yield_to(&self, delayed: TenantId) {
+    fn yield_to(&self, delayed: TenantId) {
         let now = Instant::now();
         let mut state = self.state();
         for (tenant, share) in &mut state.shares {
@@ -169,7 +229,7 @@ impl Background {
     pub fn is_contended(&self, tenant: TenantId) -> bool {
         self.needs_activity.notify_one();
         let (state, now) = (self.state(), Instant::now());
-        !state.is_informed(now) || state.activity.tenants(now).any(|active| active != tenant)
+        !state.is_informed(now) || state.activity.has_other_than(tenant, now)
     }
 
     /// Waits for a turn to process so many bytes. The turn is empty if the tenant is alone.
@@ -195,7 +255,7 @@ impl Background {
         if !state.paced_until.contains_key(&tenant) {
             state.paced_until.retain(|_, until| *until > now);
         }
-        let share = state.scale_of(tenant, now).factor();
+        let share = state.share_of(tenant, now).scale.factor();
         let until = state.paced_until.entry(tenant).or_insert(now);
         let delay = until.saturating_duration_since(now + COPIES_BURST);
         if delay > WAIT_MAX {
@@ -204,7 +264,7 @@ impl Background {
         let length = Duration::from_secs(copies.into()) / (COPIES_PER_THREAD * threads) / weight;
         *until = now.max(*until) + length.div_f64(share);
         if !delay.is_zero() {
-            state.scale_of(tenant, now).grow(SHARE_GROWTH, now);
+            state.share_of(tenant, now).grow(now);
         }
         Ok(delay)
     }

@@ -19,10 +19,11 @@ use hikyaku_queue::{PartitionId, QueueId};
 use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
 
-use super::background::Background;
+use super::background::{Background, Findings};
 use super::fair_queue::FairQueue;
 use super::scheduler::{BYTES_PER_COST, REQUEST_SLOTS_MAX};
 use super::window::Write;
+use super::writers::Writers;
 
 /// A write may take so many baselines, since it can wait for two earlier entries even on idle processors.
 const TOLERATED_BASELINES: u32 = 3;
@@ -35,9 +36,6 @@ const TOLERATED_PER_COST: Duration = Duration::from_micros(250);
 
 /// A delete may take this much longer, because an idle leader lets it wait for other commands.
 const TOLERATED_LINGER: Duration = Duration::from_millis(6);
-
-/// The total time per second by which a tenant's writes may be late before the tenant counts as delayed.
-const LATENESS_PER_SECOND: Duration = Duration::from_millis(90);
 
 /// How often baselines may rise. A baseline at most doubles each time.
 const PERIOD: Duration = Duration::from_secs(2);
@@ -68,8 +66,7 @@ pub struct Delays {
 /// The decisions. It has no clock and does no I/O.
 struct Detector {
     baselines: BTreeMap<PartitionId, Baseline>,
-    /// When each tenant has its whole allowance of lateness again.
-    recovered_at: BTreeMap<TenantId, Instant>,
+    writers: Writers,
     period_began_at: Instant,
     /// The sum of latency times cost in this period.
     period_load: Duration,
@@ -99,22 +96,42 @@ impl Delays {
         self.requests.set(requests).ok();
     }
 
-    /// Measures a write, and reports its tenant if the tenant is delayed.
+    /// Measures a write, and reports its tenant if the tenant is steady or delayed.
     pub fn observe(&self, commit: Commit, now: Instant) {
-        let write = self.detector.lock().measure(commit, now);
-        if let Some(requests) = self.requests.get() {
-            requests.adapt_window(write, now);
-        }
+        let owner = (self.owner_of)(commit.queue);
+        let mut detector = self.detector.lock();
+        let write = detector.measure(commit, now);
+        let Some(tenant) = owner.filter(|tenant| *tenant != TenantId::SYSTEM) else {
+            return;
+        };
         let tolerated = write.unqueued_latency + commit.tolerated_wait();
-        if let Some(lateness) = commit.latency.checked_sub(tolerated)
-            && let Some(tenant) = (self.owner_of)(commit.queue)
-            && tenant != TenantId::SYSTEM
-            && self
-                .detector
-                .lock()
-                .exceeds_allowance(tenant, lateness, now)
-        {
+        let finding =
+            detector
+                .writers
+                .record(tenant, commit.latency.saturating_sub(tolerated), now);
+        drop(detector);
+
+        if let Some(requests) = self.requests.get() {
+            if finding.is_steady {
+                requests.note_steady(tenant);
+            }
+            requests.adapt_window(tenant, write, now);
+        }
+        if finding.is_steady {
+            self.background.note_steady(tenant, now);
+        }
+        if finding.is_delayed {
             self.background.note_delay(tenant, now);
+        }
+    }
+
+    /// Acts on the findings of the whole cluster.
+    pub(super) fn learn(&self, findings: &Findings) {
+        self.background.learn(findings);
+        if let Some(requests) = self.requests.get() {
+            for tenant in &findings.steady {
+                requests.note_steady(*tenant);
+            }
         }
     }
 }
@@ -136,7 +153,7 @@ impl Detector {
     fn new(now: Instant) -> Self {
         Self {
             baselines: BTreeMap::new(),
-            recovered_at: BTreeMap::new(),
+            writers: Writers::default(),
             period_began_at: now,
             period_load: Duration::ZERO,
         }
@@ -153,17 +170,8 @@ impl Detector {
         Write {
             latency: commit.latency,
             unqueued_latency: baseline * TOLERATED_BASELINES,
-            slots,
+            slots: f64::from(slots),
         }
-    }
-
-    /// Charges a late write to its tenant, and returns whether the tenant's allowance is used up.
-    fn exceeds_allowance(&mut self, tenant: TenantId, lateness: Duration, now: Instant) -> bool {
-        let charge = lateness.div_f64(LATENESS_PER_SECOND.as_secs_f64());
-        let latest = now + Duration::from_secs(1);
-        let recovered_at = self.recovered_at.entry(tenant).or_insert(now);
-        *recovered_at = latest.min(now.max(*recovered_at) + charge);
-        *recovered_at == latest
     }
 
     fn update_baseline(&mut self, commit: Commit) -> Duration {
@@ -201,8 +209,7 @@ impl Detector {
             }
             true
         });
-        self.recovered_at
-            .retain(|_, recovered_at| *recovered_at > now);
+        self.writers.remove_idle(now);
         self.period_began_at = now;
         self.period_load = Duration::ZERO;
     }

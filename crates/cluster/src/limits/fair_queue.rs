@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::activity::Activity;
-use super::scheduler::{BYTES_PER_COST, Grant, Scheduler, Work};
+use super::scheduler::{BYTES_PER_COST, Entitlement, Grant, Scheduler, WIDE_FACTOR, Work};
 use super::window::{Usage, Window, Write};
 
 /// How long a request waits for a turn before it is throttled: well below the read timeouts of the AWS SDKs.
@@ -41,6 +41,8 @@ pub struct FairQueue(Mutex<State>);
 struct State {
     scheduler: Scheduler<oneshot::Sender<Grant>>,
     activity: Activity,
+    /// The tenants that write steadily anywhere in the cluster.
+    steady: Activity,
     waiting: usize,
     waited: Duration,
     window: Window,
@@ -79,6 +81,11 @@ enum Arrival<'a> {
 }
 
 impl State {
+    /// Unverified requests never get the wide entitlement.
+    fn is_wide(&self, tenant: TenantId, now: Instant) -> bool {
+        tenant != TenantId::NONE && !self.steady.has_other_than(tenant, now)
+    }
+
     /// Passes the window's size to the scheduler.
     fn resize(&mut self) {
         self.scheduler.resize_window(self.window.extra_slots());
@@ -102,6 +109,7 @@ impl Default for FairQueue {
         Self(Mutex::new(State {
             scheduler: Scheduler::new(threads),
             activity: Activity::default(),
+            steady: Activity::default(),
             waiting: 0,
             waited: Duration::ZERO,
             window: Window::new(Instant::now()),
@@ -121,6 +129,14 @@ impl FairQueue {
         self.state().activity.note(tenant, Instant::now());
     }
 
+    /// Keeps queues short for a tenant that writes steadily, through this process or another.
+    pub fn note_steady(&self, tenant: TenantId) {
+        let now = Instant::now();
+        let mut state = self.state();
+        state.activity.note(tenant, now);
+        state.steady.note(tenant, now);
+    }
+
     /// Delays a throttling error while several tenants are active.
     pub async fn delay_throttled(&self) {
         if self.state().activity.is_contended(Instant::now()) {
@@ -134,10 +150,13 @@ impl FairQueue {
     }
 
     /// Adapts the window to the latency of a write.
-    pub(super) fn adapt_window(&self, write: Write, now: Instant) {
+    pub(super) fn adapt_window(&self, tenant: TenantId, mut write: Write, now: Instant) {
         let mut state = self.state();
         if !state.activity.is_contended(now) {
             return;
+        }
+        if state.is_wide(tenant, now) {
+            write.slots /= f64::from(WIDE_FACTOR);
         }
         let (slots, _) = state.scheduler.slots();
         let is_full = state.scheduler.lacks_slots();
@@ -157,27 +176,27 @@ impl FairQueue {
         // An unverified request may be from the only active tenant.
         if tenant != TenantId::NONE {
             state.activity.note(tenant, now);
-            let cost = match work {
-                Work::Other { bytes } => 1 + bytes / BYTES_PER_COST,
-                Work::Receive | Work::MetadataWrite | Work::Job { .. } => 1,
-            };
-            state.window.note_request(tenant, cost as u32, now);
         }
         if !state.activity.is_contended(now) {
             return None;
         }
+        state.window.remove_unused_slots(now);
         state.resize();
-        Some(self.start_or_enqueue(&mut state, tenant, weight(), work))
+        let entitlement = Entitlement {
+            weight: weight(),
+            is_wide: state.is_wide(tenant, now),
+        };
+        Some(self.start_or_enqueue(&mut state, tenant, entitlement, work))
     }
 
     fn start_or_enqueue(
         &self,
         state: &mut State,
         tenant: TenantId,
-        weight: u32,
+        entitlement: Entitlement,
         work: Work,
     ) -> Arrival<'_> {
-        if let Some(grant) = state.scheduler.try_start(tenant, weight, work) {
+        if let Some(grant) = state.scheduler.try_start(tenant, entitlement, work) {
             return Arrival::Started(grant);
         }
         let (waiter, granted) = oneshot::channel();
@@ -232,7 +251,11 @@ impl Turn {
         weight: u32,
         work: Work,
     ) -> bool {
-        let arrival = queue.start_or_enqueue(&mut queue.state(), tenant, weight, work);
+        let entitlement = Entitlement {
+            weight,
+            is_wide: false,
+        };
+        let arrival = queue.start_or_enqueue(&mut queue.state(), tenant, entitlement, work);
         let has_waited = matches!(arrival, Arrival::Waiting(_));
         let grant = match arrival {
             Arrival::Started(grant) => grant,
@@ -306,6 +329,9 @@ impl Turn {
     /// A turn grows no more than the window has, so stuck requests never free their slots at a lower rate.
     fn extension(&self) -> Duration {
         self.taken().as_ref().map_or(Duration::ZERO, |taken| {
+            if taken.grant.as_ref().is_some_and(|grant| grant.is_wide) {
+                return TURN_EXTENSION_MAX;
+            }
             let state = taken.queue.state();
             let longest = TURN * state.scheduler.window_factor();
             let length = longest.min(2 * state.window.mean_target());
@@ -374,10 +400,10 @@ mod tests {
 
     const LARGE: Work = Work::Other { bytes: 1 << 20 };
 
-    /// A queue at which another tenant is active.
+    /// A queue at which another tenant writes steadily.
     fn contended() -> Arc<FairQueue> {
         let queue = Arc::new(FairQueue::default());
-        queue.note_activity(TenantId::SYSTEM);
+        queue.note_steady(TenantId::SYSTEM);
         queue
     }
 
@@ -397,10 +423,10 @@ mod tests {
                 sleep(latency).await;
                 let write = Write {
                     latency,
-                    unqueued_latency: latency,
-                    slots: 16,
+                    unqueued_latency: 3 * latency,
+                    slots: 16.0,
                 };
-                queue.adapt_window(write, Instant::now());
+                queue.adapt_window(TenantId::DEFAULT, write, Instant::now());
             }
         }))
         .await;
@@ -418,9 +444,9 @@ mod tests {
         let write = Write {
             latency: Duration::from_secs(1),
             unqueued_latency: Duration::from_secs(1),
-            slots: 1,
+            slots: 1.0,
         };
-        queue.adapt_window(write, Instant::now());
+        queue.adapt_window(TenantId::DEFAULT, write, Instant::now());
         assert_eq!(fill(&queue)[0].extension(), Duration::ZERO);
         assert!(fill(&grown().await)[0].extension() > Duration::ZERO);
     }
@@ -429,6 +455,17 @@ mod tests {
     async fn the_window_grows_until_no_request_waits() {
         assert_eq!(fill(&contended()).len(), 1);
         assert_eq!(fill(&grown().await).len(), 8);
+    }
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn the_window_is_wide_until_another_tenant_writes_steadily() {
+        let queue = Arc::new(FairQueue::default());
+        queue.note_activity(TenantId::SYSTEM);
+        queue.note_steady(TenantId::DEFAULT);
+        assert_eq!(fill(&queue).len(), 6);
+
+        queue.note_steady(TenantId::SYSTEM);
+        assert_eq!(fill(&queue).len(), 1);
     }
 
     #[tokio::test(crate = "seeded", start_paused = true)]

@@ -14,3 +14,4 @@ mod scale;
 pub mod scheduler;
 pub mod tenants;
 mod window;
+mod writers;

@@ -29,6 +29,12 @@ const METADATA_WRITE_SLOTS: u64 = 2 * SLOT;
 /// The most slots that one request occupies. The smallest window holds one such request, and small ones beside it.
 pub const REQUEST_SLOTS_MAX: u64 = 16;
 
+/// Beside nearly idle tenants, so many requests share a slot. Entries and writes are then as large as without a window.
+pub const WIDE_FACTOR: u32 = 16;
+
+/// The most slots that one request occupies beside nearly idle tenants.
+const WIDE_REQUEST_SLOTS_MAX: u64 = 4;
+
 /// The smallest window for each runtime thread, in slots: a few milliseconds of work.
 const SLOTS_PER_THREAD: u64 = 12 * SLOT;
 
@@ -65,6 +71,14 @@ pub enum Work {
     },
 }
 
+/// What a tenant is entitled to.
+#[derive(Clone, Copy)]
+pub struct Entitlement {
+    pub weight: u32,
+    /// Whether all other tenants are nearly idle, so that the tenant's requests occupy fewer slots.
+    pub is_wide: bool,
+}
+
 /// The slots of a request in progress, to be passed to [`Scheduler::release`].
 #[derive(Debug)]
 pub struct Grant {
@@ -72,6 +86,8 @@ pub struct Grant {
     pub work: Work,
     /// The expected cost, including that of the response.
     pub cost: u64,
+    /// Whether it occupies the fewer slots of a wide entitlement.
+    pub is_wide: bool,
     slots: u64,
 }
 
@@ -91,7 +107,7 @@ pub struct Scheduler<W> {
 
 /// The requests of one tenant.
 struct Flow<W> {
-    weight: u32,
+    entitlement: Entitlement,
     /// The virtual time at which its next request starts.
     time: u128,
     used_slots: u64,
@@ -108,7 +124,7 @@ fn cost_of_bytes(bytes: usize) -> u64 {
 
 impl<W> Flow<W> {
     fn time_of(&self, cost: u64) -> u128 {
-        u128::from(cost) * TIME_PER_COST / u128::from(self.weight)
+        u128::from(cost) * TIME_PER_COST / u128::from(self.entitlement.weight)
     }
 
     fn may_start(&self, work: Work) -> bool {
@@ -131,6 +147,10 @@ impl<W> Flow<W> {
     fn slots(&self, work: Work) -> u64 {
         match work {
             Work::MetadataWrite => METADATA_WRITE_SLOTS,
+            Work::Receive | Work::Other { .. } if self.entitlement.is_wide => {
+                let slots = self.expected_cost(work) * SLOT / u64::from(WIDE_FACTOR);
+                slots.min(WIDE_REQUEST_SLOTS_MAX * SLOT)
+            }
             Work::Receive | Work::Other { .. } => {
                 self.expected_cost(work).min(REQUEST_SLOTS_MAX) * SLOT
             }
@@ -178,17 +198,22 @@ impl<W> Scheduler<W> {
     }
 
     /// Starts a request that need not wait. Otherwise the caller passes it to [`Self::enqueue`].
-    pub fn try_start(&mut self, tenant: TenantId, weight: u32, work: Work) -> Option<Grant> {
+    pub fn try_start(
+        &mut self,
+        tenant: TenantId,
+        entitlement: Entitlement,
+        work: Work,
+    ) -> Option<Grant> {
         self.sweep();
         let flow = self.flows.entry(tenant).or_insert_with(|| Flow {
-            weight,
+            entitlement,
             time: 0,
             used_slots: 0,
             is_writing_metadata: false,
             response_cost: 0,
             waiting: BTreeMap::new(),
         });
-        flow.weight = weight;
+        flow.entitlement = entitlement;
         if !flow.waiting.is_empty() {
             return None;
         }
@@ -261,17 +286,19 @@ impl<W> Scheduler<W> {
             flow.time += flow.time_of(if work == Work::Receive { 1 } else { cost });
             flow.used_slots += slots;
             flow.is_writing_metadata |= work == Work::MetadataWrite;
-            (time, cost, slots)
+            let grant = Grant {
+                tenant,
+                work,
+                cost,
+                is_wide: flow.entitlement.is_wide && work != Work::MetadataWrite,
+                slots,
+            };
+            (time, grant)
         });
-        let (time, cost, slots) = started.expect("a tenant with a request has a flow");
+        let (time, grant) = started.expect("a tenant with a request has a flow");
         self.now = self.now.max(time);
-        self.used_slots += slots;
-        Grant {
-            tenant,
-            work,
-            cost,
-            slots,
-        }
+        self.used_slots += grant.slots;
+        grant
     }
 
     /// Changes a flow, and its place in `ready` with it.

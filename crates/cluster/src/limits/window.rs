@@ -2,29 +2,18 @@
 //!
 //! A write that is faster than its target widens the window, and a slower write narrows it. The window thus settles where
 //! a short queue keeps the slowest resource busy, whether that is a processor, a disk or a link.
-//!
-//! Every request of the other tenants waits in that queue too. So the busier the second tenant is, the shorter is the wait
-//! that the target allows.
 
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hikyaku_metadata::TenantId;
 use tokio::time::Instant;
 
-/// How long the requests of one second may wait in total, for each tenant but the busiest.
-const WAIT_PER_SECOND: Duration = Duration::from_millis(500);
+/// How long a write may wait in queues. With less, the slowest resource would be idle at times.
+const ALLOWED_WAIT: Duration = Duration::from_millis(4);
 
-/// The wait that is always allowed. With less, the slowest resource would be idle at times.
-const WAIT_MIN: Duration = Duration::from_millis(4);
-
-/// The wait that is allowed beside tenants that are nearly idle.
-const WAIT_MAX: Duration = Duration::from_millis(50);
-
-/// How often demands decay, and unused slots are removed.
+/// How often unused slots are removed.
 const PERIOD: Duration = Duration::from_secs(1);
 
 /// The most slots that the window has above its minimum.
@@ -39,7 +28,7 @@ pub struct Write {
     pub latency: Duration,
     /// The most latency that its partition's disks and network explain.
     pub unqueued_latency: Duration,
-    pub slots: u32,
+    pub slots: f64,
 }
 
 /// The use of the window at one moment.
@@ -57,11 +46,6 @@ pub struct Window {
     period_began_at: Instant,
     /// The most slots that were in use in this period.
     peak_slots: u64,
-    /// The cost of each tenant's requests. It is halved in each period, so it covers one to two periods.
-    demands: BTreeMap<TenantId, u32>,
-    busiest_tenant: TenantId,
-    /// The highest demand of any other tenant.
-    second_demand: u32,
 }
 
 impl Window {
@@ -71,9 +55,6 @@ impl Window {
             mean_target: Duration::ZERO,
             period_began_at: now,
             peak_slots: 0,
-            demands: BTreeMap::new(),
-            busiest_tenant: TenantId::NONE,
-            second_demand: 0,
         }
     }
 
@@ -87,54 +68,31 @@ impl Window {
         self.mean_target
     }
 
-    /// Counts a request towards its tenant's demand.
-    pub fn note_request(&mut self, tenant: TenantId, cost: u32, now: Instant) {
-        self.end_periods(now);
-        let demand = self.demands.entry(tenant).or_default();
-        *demand = demand.saturating_add(cost);
-        if tenant == self.busiest_tenant {
-            return;
-        }
-        let demand = *demand;
-        let highest = self.demands.get(&self.busiest_tenant).copied().unwrap_or(0);
-        self.second_demand = self.second_demand.max(demand.min(highest));
-        if demand > highest {
-            self.busiest_tenant = tenant;
-        }
-    }
-
     /// Resizes the window by at most the slots of a write.
     pub fn adapt(&mut self, write: Write, usage: Usage) {
-        let target = write.unqueued_latency + self.allowed_wait();
+        let target = write.unqueued_latency + ALLOWED_WAIT;
         self.mean_target = (self.mean_target * (AVERAGED_WRITES - 1) + target) / AVERAGED_WRITES;
         self.peak_slots = self.peak_slots.max(usage.slots);
         let is_late = write.latency > target;
         if is_late || usage.is_full {
             let margin = 1.0 - write.latency.div_duration_f64(target);
-            let change = f64::from(write.slots) * margin.max(-1.0);
+            let change = write.slots * margin.max(-1.0);
             self.extra_slots = (self.extra_slots + change).clamp(0.0, EXTRA_SLOTS_MAX);
         }
     }
 
-    fn allowed_wait(&self) -> Duration {
-        let cost_per_second = (self.second_demand / 2).max(1);
-        (WAIT_PER_SECOND / cost_per_second).clamp(WAIT_MIN, WAIT_MAX)
-    }
-
-    fn end_periods(&mut self, now: Instant) {
+    /// Removes the slots that were not used in the last period.
+    pub fn remove_unused_slots(&mut self, now: Instant) {
         let elapsed = now - self.period_began_at;
         if elapsed < PERIOD {
             return;
         }
-        let periods = elapsed.div_duration_f64(PERIOD) as u32;
-        let decay = |demand: u32| demand.checked_shr(periods).unwrap_or(0);
-        self.demands.retain(|_, demand| {
-            *demand = decay(*demand);
-            *demand > 0
-        });
-        self.second_demand = decay(self.second_demand);
         // No write has shown that unused slots are harmless, so a later flood must not find them.
-        let recent_slots = if periods == 1 { self.peak_slots } else { 0 };
+        let recent_slots = if elapsed < 2 * PERIOD {
+            self.peak_slots
+        } else {
+            0
+        };
         self.extra_slots = self.extra_slots.min(recent_slots as f64);
         self.peak_slots = 0;
         self.period_began_at = now;

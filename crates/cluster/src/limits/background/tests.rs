@@ -82,8 +82,28 @@ async fn a_share_grows_with_its_copies_until_another_tenant_is_delayed() {
 
     background.note_delay(QUIET, Instant::now());
     assert_eq!(background.share(NOISY), Some(grown / 2.0));
-    assert_eq!(background.take_delays(), [NOISY, QUIET]);
+    assert_eq!(background.take_findings().delayed, [NOISY, QUIET]);
 
     sleep(ACTIVITY_LIFETIME).await;
     assert_eq!(background.share(NOISY), Some(1.0));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn beside_a_steady_tenant_a_share_starts_again_and_grows_slowly() {
+    let background = with_active(&[NOISY, QUIET]);
+    let share_after_a_second = async || {
+        for _ in 0..10 {
+            background.note_limited(NOISY);
+            sleep(Duration::from_millis(100)).await;
+        }
+        background.share(NOISY).unwrap()
+    };
+    background.note_steady(NOISY, Instant::now());
+    assert!(share_after_a_second().await > 3.0);
+
+    background.learn(&Findings {
+        steady: vec![QUIET],
+        delayed: Vec::new(),
+    });
+    assert!((1.1..1.2).contains(&share_after_a_second().await));
 }

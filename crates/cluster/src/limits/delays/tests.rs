@@ -36,21 +36,6 @@ async fn a_lasting_flood_does_not_become_the_baseline() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn only_frequent_lateness_exceeds_the_allowance() {
-    let start = Instant::now();
-    let mut detector = Detector::new(start);
-    let lateness = LATENESS_PER_SECOND * 2 / 3;
-    let exceeded = [0, 1_000, 1_100, 2_100].map(|elapsed_ms| {
-        detector.exceeds_allowance(
-            TenantId::DEFAULT,
-            lateness,
-            start + Duration::from_millis(elapsed_ms),
-        )
-    });
-    assert_eq!(exceeded, [false, false, true, false]);
-}
-
-#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_lingering_delete_is_not_late() {
     for is_delete in [true, false] {
         let background = Arc::new(Background::default());
@@ -63,6 +48,6 @@ async fn a_lingering_delete_is_not_late() {
         for _ in 0..200 {
             delays.observe(slower, Instant::now());
         }
-        assert_eq!(background.take_delays().is_empty(), is_delete);
+        assert_eq!(background.take_findings().delayed.is_empty(), is_delete);
     }
 }

@@ -1,6 +1,6 @@
 use std::collections::VecDeque;
 
-use super::{BYTES_PER_COST, Grant, SWEEP_MIN, Scheduler, TenantId, Work};
+use super::{BYTES_PER_COST, Entitlement, Grant, SWEEP_MIN, Scheduler, TenantId, Work};
 
 const SMALL: Work = Work::Other { bytes: 0 };
 const LARGE: Work = Work::Other { bytes: 1 << 20 };
@@ -25,9 +25,13 @@ impl Server {
 
     /// Returns the tickets of the requests that were enqueued.
     fn submit(&mut self, tenant: TenantId, weight: u32, work: Work, count: usize) -> Vec<u64> {
+        let entitlement = Entitlement {
+            weight,
+            is_wide: false,
+        };
         let mut tickets = Vec::new();
         for _ in 0..count {
-            match self.scheduler.try_start(tenant, weight, work) {
+            match self.scheduler.try_start(tenant, entitlement, work) {
                 Some(grant) => self.running.push_back(grant),
                 None => tickets.push(self.scheduler.enqueue(tenant, work, ())),
             }

@@ -11,7 +11,7 @@ use tokio::time::Instant;
 use super::rates::{RATES, RateLimit, Report, SENT_BYTES, Shares, TenantLoad};
 use super::shared_bucket::SharedBucket;
 use crate::limits::activity::Activity;
-use crate::limits::background::DELAY_LIFETIME;
+use crate::limits::background::{DELAY_LIFETIME, Findings};
 
 /// A report counts this long, which allows for one lost report at the slow interval.
 const REPORT_LIFETIME: Duration = Duration::from_secs(5);
@@ -28,6 +28,7 @@ struct State {
     tenants: BTreeMap<TenantId, Account>,
     activity: Activity,
     delays: Activity,
+    steady: Activity,
     swept_at: Option<Instant>,
 }
 
@@ -79,13 +80,19 @@ impl Ledger {
         self.lock().activity.tenants(now).collect()
     }
 
-    /// Records the tenants that were delayed on one node. Returns up to two that were just delayed on any node.
-    pub fn exchange_delays(&self, delayed: &[TenantId], now: Instant) -> Vec<TenantId> {
+    /// Records the findings of one node, and returns the recent findings of all nodes.
+    pub fn exchange(&self, findings: &Findings, now: Instant) -> Findings {
         let mut state = self.lock();
-        for tenant in delayed {
+        for tenant in &findings.steady {
+            state.steady.note(*tenant, now);
+        }
+        for tenant in &findings.delayed {
             state.delays.note(*tenant, now);
         }
-        state.delays.tenants_within(DELAY_LIFETIME, now).collect()
+        Findings {
+            steady: state.steady.tenants(now).collect(),
+            delayed: state.delays.tenants_within(DELAY_LIFETIME, now).collect(),
+        }
     }
 
     /// The sum of the current reports of a tenant.

@@ -12,6 +12,7 @@ use tokio::time::{Instant, sleep, sleep_until, timeout_at};
 use super::ledger::Ledger;
 use super::limiter::TenantLimiter;
 use super::rates::{Demand, REPORT_INTERVAL, Report, Share, Shares, TenantLoad};
+use crate::limits::background::Findings;
 use crate::metadata::cluster_view::ClusterView;
 
 /// The least time between two reports of a node, which bounds the leader's work for early reports.
@@ -90,21 +91,21 @@ impl DemandReports {
 
     async fn send(&self, reports: &[Report]) -> Option<Vec<Shares>> {
         let (node, leader) = (self.view.node, self.view.control.route().leader().node?);
-        let delayed = self.view.background.take_delays();
+        let findings = self.view.background.take_findings();
         if leader == node {
             let shares = self.record(node, reports)?;
             let active = self.ledger.active_tenants(Instant::now());
             self.view.background.inform(active);
-            for tenant in self.ledger.exchange_delays(&delayed, Instant::now()) {
-                self.view.background.yield_to(tenant);
-            }
+            let findings = self.ledger.exchange(&findings, Instant::now());
+            self.view.router.delays.learn(&findings);
             return Some(shares);
         }
         let tenants = reports.iter().map(report_to_wire).collect();
         let request = wire::DemandRequest {
             node,
             tenants,
-            delayed_tenants: delayed.iter().map(ToString::to_string).collect(),
+            steady_tenants: format_tenants(&findings.steady),
+            delayed_tenants: format_tenants(&findings.delayed),
             reports_delays: true,
         };
         let peers = &self.view.peers;
@@ -120,9 +121,10 @@ impl DemandReports {
             true => &response.delayed_tenants,
             false => &response.active_tenants,
         };
-        for tenant in parse_tenants(delayed) {
-            self.view.background.yield_to(tenant);
-        }
+        self.view.router.delays.learn(&Findings {
+            steady: parse_tenants(&response.steady_tenants),
+            delayed: parse_tenants(delayed),
+        });
         Some(response.tenants.iter().map(shares_from_wire).collect())
     }
 
@@ -147,11 +149,15 @@ impl DemandReports {
             true => parse_tenants(&request.delayed_tenants),
             false => parse_tenants(request.tenants.iter().map(|demand| &demand.tenant)),
         };
-        let delayed = self.ledger.exchange_delays(&delayed, Instant::now());
+        let steady = parse_tenants(&request.steady_tenants);
+        let findings = self
+            .ledger
+            .exchange(&Findings { steady, delayed }, Instant::now());
         wire::DemandResponse {
-            delayed_tenants: delayed.iter().map(ToString::to_string).collect(),
+            steady_tenants: format_tenants(&findings.steady),
+            delayed_tenants: format_tenants(&findings.delayed),
             reports_delays: true,
-            active_tenants: active.iter().map(ToString::to_string).collect(),
+            active_tenants: format_tenants(&active),
             tenants: shares.iter().flatten().map(shares_to_wire).collect(),
         }
     }
@@ -220,6 +226,10 @@ fn parse_tenants<'a>(ids: impl IntoIterator<Item = &'a String>) -> Vec<TenantId>
     ids.into_iter()
         .filter_map(|id| TenantId::parse(id).ok())
         .collect()
+}
+
+fn format_tenants(tenants: &[TenantId]) -> Vec<String> {
+    tenants.iter().map(ToString::to_string).collect()
 }
 
 fn report_to_wire(report: &Report) -> wire::TenantDemand {
