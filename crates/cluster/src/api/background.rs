@@ -33,18 +33,6 @@ impl Node {
         self.view().background.pace(tenant, weight, copies)
     }
 
-    /// Limits a factor for the size of a batch to the tenant's share. A share that limits the factor grows.
-    pub fn cap_by_share(&self, tenant: TenantId, factor: usize) -> usize {
-        let background = &self.view().background;
-        match background.share(tenant) {
-            Some(share) if (share as usize) < factor => {
-                background.note_limited(tenant);
-                (share as usize).max(1)
-            }
-            Some(_) | None => factor,
-        }
-    }
-
     /// The use of this node's turns for background work.
     pub fn background_load(&self) -> BackgroundLoad {
         self.view().background.load()

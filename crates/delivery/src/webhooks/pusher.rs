@@ -1,7 +1,6 @@
 //! Posts the buffered messages of one HTTP subscription to its endpoint, under its delivery policy.
 
 mod intake;
-mod prefetch;
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard};
@@ -16,7 +15,7 @@ use hikyaku_sns::webhook::WebhookRequest;
 use hikyaku_sqs::message::options::of_delivered;
 use hikyaku_sqs::message::stored::MessageId;
 use hikyaku_tasks::Mutex;
-use tokio::sync::{Notify, Semaphore, watch};
+use tokio::sync::{Notify, watch};
 use tokio::time::{Instant, sleep};
 
 use super::budget::Slot;
@@ -27,15 +26,6 @@ use crate::Delivery;
 use crate::topics::queue_access::NamedQueue;
 use crate::topics::records::delivery_policy_of;
 use crate::topics::render::outgoing;
-
-/// The requests of one subscription at a time.
-const REQUESTS_MAX: usize = 32;
-
-/// Longer than a request with authentication, and its dead letter, can take; in ms.
-const VISIBILITY_TIMEOUT_MS: u64 = 60_000;
-
-/// An endpoint whose latest attempt succeeded within this time counts as fast. Commits hardly limit any other endpoint.
-const FAST_ATTEMPT: Duration = Duration::from_millis(250);
 
 /// An endpoint whose latest attempt took this long counts as slow.
 const SLOW_ATTEMPT: Duration = Duration::from_secs(5);
@@ -61,9 +51,6 @@ pub(super) struct Pusher {
     origin: Origin,
     /// The number of its [`RequestPermit`]s.
     in_progress: watch::Sender<usize>,
-    /// Limits the concurrent requests at the endpoint.
-    free_requests: Semaphore,
-    is_fast: AtomicBool,
     is_slow: AtomicBool,
     /// Why the latest attempt failed, if it did.
     last_failure: Mutex<Option<String>>,
@@ -78,7 +65,7 @@ struct Settings {
     policy: DeliveryPolicy,
 }
 
-/// A slot that also counts among the requests of its subscription, whether they wait or are in progress.
+/// A slot that also counts among the requests of its subscription.
 struct RequestPermit {
     slot: Slot,
     in_progress: watch::Sender<usize>,
@@ -105,8 +92,6 @@ impl Pusher {
             buffer,
             origin: endpoint.map(|endpoint| endpoint.origin).unwrap_or_default(),
             in_progress: watch::Sender::new(0),
-            free_requests: Semaphore::new(REQUESTS_MAX),
-            is_fast: AtomicBool::new(false),
             is_slow: AtomicBool::new(false),
             last_failure: Mutex::default(),
             unreported: Mutex::new(Report::new(key.id)),
@@ -150,9 +135,6 @@ impl Pusher {
 
     /// Returns when to try again; `None` if the message is done with.
     async fn attempt(&self, message: &Received, claim: &Claim) -> Option<Duration> {
-        let Some(_endpoint_permit) = self.wait_for_endpoint(message).await else {
-            return Some(PAUSE);
-        };
         let mut settings = self.settings()?;
         let Some(request) = WebhookRequest::decode(&message.body) else {
             self.note(
@@ -251,8 +233,6 @@ impl Pusher {
             .await;
         self.is_slow
             .store(started.elapsed() >= SLOW_ATTEMPT, Ordering::Relaxed);
-        let is_fast = posted.is_ok() && started.elapsed() < FAST_ATTEMPT;
-        self.is_fast.store(is_fast, Ordering::Relaxed);
         *self.last_failure() = posted.as_ref().err().map(|error| error.reason.clone());
         posted
     }

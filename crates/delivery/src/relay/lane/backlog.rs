@@ -56,6 +56,13 @@ impl Lane<'_> {
         let Some(queue) = self.node.catalogue().get(destination.queue) else {
             return 1;
         };
-        self.node.cap_by_share(queue.tenant, factor)
+        let background = self.node.background();
+        match background.share(queue.tenant) {
+            Some(share) if (share as usize) < factor => {
+                background.note_limited(queue.tenant);
+                share as usize
+            }
+            Some(_) | None => factor,
+        }
     }
 }

@@ -15,9 +15,12 @@ use hikyaku_queue::SQS_BATCH_SIZE;
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::{PAUSE, Pusher, REQUESTS_MAX, RequestPermit, VISIBILITY_TIMEOUT_MS};
+use super::{PAUSE, Pusher, RequestPermit};
 use crate::webhooks::budget::Slot;
 use crate::webhooks::claim::{Claim, Class};
+
+/// The requests of one subscription at a time.
+const REQUESTS_MAX: usize = 32;
 
 /// The most messages that a buffer hands out for one receive.
 const BATCH: usize = SQS_BATCH_SIZE as usize;
@@ -30,6 +33,9 @@ const PROBE_WAIT: Duration = Duration::from_secs(20);
 
 /// The pause after a receive that found nothing despite its probe.
 const EMPTY_PAUSE: Duration = Duration::from_millis(20);
+
+/// Longer than a request with authentication, and its dead letter, can take; in ms.
+const VISIBILITY_TIMEOUT_MS: u64 = 60_000;
 
 /// How far a throttled pusher may catch up, so that the time of its receives does not lower the rate.
 const THROTTLE_SLACK: Duration = Duration::from_millis(50);
@@ -72,7 +78,7 @@ impl Pusher {
             }
             self.wait_until_active().await;
             let batch_max = match std::mem::take(&mut has_backlog) {
-                true => self.backlog_permits_max(),
+                true => REQUESTS_MAX,
                 false => BATCH,
             };
             let permits = self.permits(reserved_bytes, batch_max).await;
@@ -120,12 +126,7 @@ impl Pusher {
             if uses_most_permits {
                 // A receive for the first free permit would spend a whole commit on one message.
                 let limit = began.elapsed().min(GATHERING_MAX);
-                let remaining = match batch_max > REQUESTS_MAX {
-                    // These messages keep the endpoint busy during the next receive.
-                    true => batch_max / 2,
-                    false => REQUESTS_MAX / 4,
-                };
-                timeout(limit, self.wait_for_fewer_requests_than(remaining))
+                timeout(limit, self.wait_for_fewer_requests_than(REQUESTS_MAX / 4))
                     .await
                     .ok();
             }
@@ -163,7 +164,7 @@ impl Pusher {
     }
 
     /// A tenant that exists only in the configuration has no record.
-    pub(super) fn is_active(&self) -> bool {
+    fn is_active(&self) -> bool {
         let record = self.node.catalogue().tenant(self.buffer.tenant);
         record.is_none_or(|record| record.state == TenantState::Active)
     }
@@ -183,8 +184,7 @@ impl Pusher {
 
     /// Waits for one permit, and adds those for a batch that are free now.
     async fn permits(&self, bytes: usize, batch_max: usize) -> Vec<RequestPermit> {
-        let permits_max = batch_max.max(REQUESTS_MAX);
-        self.wait_for_fewer_requests_than(permits_max).await;
+        self.wait_for_fewer_requests_than(REQUESTS_MAX).await;
         let mut acquiring = pin!(self.acquire(bytes));
         let first = match timeout(REPORT_AFTER, acquiring.as_mut()).await {
             Ok(slot) => slot,
@@ -196,7 +196,7 @@ impl Pusher {
             }
         };
         let batch = self.rate().map_or(batch_max, batch_at).min(batch_max);
-        let batch = batch.min(permits_max - self.requests());
+        let batch = batch.min(REQUESTS_MAX - self.requests());
         let budget = &self.delivery.webhook_budget;
         let additional = std::iter::from_fn(|| budget.try_acquire(self.claim(true), bytes));
         let permit = |slot| {
@@ -250,7 +250,7 @@ impl Pusher {
     }
 
     /// The throttle policy's limit, in requests per second.
-    pub(super) fn rate(&self) -> Option<u32> {
+    fn rate(&self) -> Option<u32> {
         self.settings()?.policy.max_receives_per_second()
     }
 }
