@@ -7,7 +7,7 @@ use hikyaku_delivery::routing::{Origin, Routing, RoutingError};
 use hikyaku_metadata::SourceKind;
 use hikyaku_sqs::message::stored::MessageId;
 use serde_json::json;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use crate::routing::{queue, rule, statistics_of};
 use crate::signers::{ALICE, BOB};
@@ -174,4 +174,32 @@ async fn a_bus_that_skips_delivers_to_the_topic_of_a_throttled_tenant() {
     assert_eq!(output["FailedEntryCount"], 0, "{output}");
     assert_eq!(fixture.drain(ALICE, "free").await, ["1"]);
     assert_eq!(fixture.drain(BOB, "q0").await.len(), 1);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn copies_through_another_tenants_topic_delay_only_the_events_for_that_tenant() {
+    let fixture = start_with_topic_of_bob(20).await;
+    let own = queue(&fixture, ALICE, "own").await;
+    // The first copy of an event is free, so the rule needs two targets.
+    let targets = json!([{ "Id": "a", "Arn": own }, { "Id": "b", "Arn": own }]);
+    rule(&fixture, "default", "own", targets).await;
+    let time_to_put = async |source: &str, bytes: usize| {
+        let detail = json!({ "a": "x".repeat(bytes) }).to_string();
+        let entry = json!({ "Source": source, "DetailType": "d", "Detail": detail });
+        let began = Instant::now();
+        let output = fixture
+            .events(ALICE, "PutEvents", json!({ "Entries": [entry] }))
+            .await;
+        assert_eq!(output["FailedEntryCount"], 0, "{output}");
+        began.elapsed()
+    };
+
+    // These copies take 470 ms, which is 220 ms more than the burst.
+    time_to_put("r", 240_000).await;
+    let to_own_queue = time_to_put("own", 1).await;
+    let to_topic = time_to_put("r", 1).await;
+
+    let limit = Duration::from_millis(100);
+    assert!(to_own_queue < limit, "{to_own_queue:?}, {to_topic:?}");
+    assert!(to_topic > limit, "{to_own_queue:?}, {to_topic:?}");
 }
