@@ -72,6 +72,7 @@ pub use issuers::fetcher::IssuerClient;
 pub use issuers::requests::{IssuerStatus, IssuerUnavailable};
 pub use limits::background::BackgroundLoad;
 pub use limits::body_memory::{BodyHolder, BodyMemory, BodyPermit};
+pub use limits::copy_lanes::LaneCopies;
 pub use limits::creations::Creation;
 pub use limits::fair_queue::{FairQueue, NoTurn, Turn};
 pub use limits::log_limit::LogLimit;

@@ -6,6 +6,7 @@ use std::time::Duration;
 use hikyaku_metadata::TenantId;
 
 use crate::limits::background::BackgroundLoad;
+use crate::limits::copy_lanes::LaneCopies;
 use crate::limits::fair_queue::NoTurn;
 use crate::node::Node;
 
@@ -28,7 +29,7 @@ impl Node {
     }
 
     /// Charges a tenant for copies that the relay will deliver, and returns how long their publish has to wait.
-    pub fn pace_copies(&self, tenant: TenantId, copies: u32) -> Result<Duration, NoTurn> {
+    pub fn pace_copies(&self, tenant: TenantId, copies: &[LaneCopies]) -> Result<Duration, NoTurn> {
         let weight = self.catalogue().limits_of(tenant).weight();
         self.view().background.pace(tenant, weight, copies)
     }

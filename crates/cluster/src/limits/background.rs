@@ -21,7 +21,8 @@ use tokio::sync::Notify;
 use tokio::time::Instant;
 
 use super::activity::{ACTIVE_FOR, Activity};
-use super::fair_queue::{FairQueue, NoTurn, Turn, WAIT_MAX};
+use super::copy_lanes::{Charge, CopyLanes, LaneCopies};
+use super::fair_queue::{FairQueue, NoTurn, Turn};
 use super::scale::{Growth, Scale};
 use super::scheduler::{SLOT, Work};
 
@@ -31,9 +32,6 @@ const ACTIVITY_LIFETIME: Duration = Duration::from_secs(5);
 /// The copies per second, runtime thread and unit of weight that a tenant's publishes may add at the smallest share. It is
 /// meant to be below what the relay delivers in its turns, so that pacing keeps backlogs, and with them checkpoints, small.
 const COPIES_PER_THREAD: u32 = 5_000;
-
-/// How far a tenant may be ahead of that rate.
-const COPIES_BURST: Duration = Duration::from_millis(250);
 
 /// Slow, because the report of a delay takes up to a second. A halved share recovers in 3 s.
 const SHARE_GROWTH: Growth = Growth {
@@ -65,8 +63,7 @@ struct State {
     activity: Activity,
     /// When the metadata leader last named the active tenants.
     informed_at: Option<Instant>,
-    /// When the copies of each tenant so far would end at the highest rate.
-    paced_until: BTreeMap<TenantId, Instant>,
+    copy_lanes: CopyLanes,
     shares: BTreeMap<TenantId, Share>,
     /// The tenants that were delayed in this process since its last report.
     unreported_delays: Activity,
@@ -246,23 +243,24 @@ impl Background {
     }
 
     /// Charges a tenant for copies of messages, and returns how long their publish has to wait. A failure charges nothing.
-    pub fn pace(&self, tenant: TenantId, weight: u32, copies: u32) -> Result<Duration, NoTurn> {
-        if copies == 0 || !self.is_contended(tenant) {
+    pub fn pace(
+        &self,
+        tenant: TenantId,
+        weight: u32,
+        copies: &[LaneCopies],
+    ) -> Result<Duration, NoTurn> {
+        if copies.iter().all(|lane| lane.count == 0) || !self.is_contended(tenant) {
             return Ok(Duration::ZERO);
         }
         let threads = Handle::current().metrics().num_workers().max(2) as u32;
         let (mut state, now) = (self.state(), Instant::now());
-        if !state.paced_until.contains_key(&tenant) {
-            state.paced_until.retain(|_, until| *until > now);
-        }
         let share = state.share_of(tenant, now).scale.factor();
-        let until = state.paced_until.entry(tenant).or_insert(now);
-        let delay = until.saturating_duration_since(now + COPIES_BURST);
-        if delay > WAIT_MAX {
-            return Err(NoTurn);
-        }
-        let length = Duration::from_secs(copies.into()) / (COPIES_PER_THREAD * threads) / weight;
-        *until = now.max(*until) + length.div_f64(share);
+        let charge = Charge {
+            sender: tenant,
+            copies,
+            copies_per_second: f64::from(COPIES_PER_THREAD * threads) * f64::from(weight) * share,
+        };
+        let delay = state.copy_lanes.charge(charge, now)?;
         if !delay.is_zero() {
             state.share_of(tenant, now).grow(now);
         }

@@ -3,6 +3,7 @@
 pub mod activity;
 pub mod background;
 pub mod body_memory;
+pub mod copy_lanes;
 pub mod creations;
 pub mod delays;
 pub mod fair_queue;

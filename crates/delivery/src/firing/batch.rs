@@ -8,14 +8,13 @@ use std::time::Duration;
 use crate::Allowances;
 use crate::DuePage;
 use crate::routing::Command;
-use hikyaku_cluster::{CallError, Node};
+use hikyaku_cluster::{CallError, LaneCopies, Node};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{AfterTick, TickGuard};
 use tokio::time::timeout;
 
 use super::tick::{DueTick, TickError};
 use crate::Delivery;
-use crate::costs::BYTES_PER_COPY;
 use crate::policy_work::charge_for_policies;
 use crate::routing::{Routed, Routing, RoutingError};
 
@@ -41,7 +40,7 @@ pub(super) struct Batch<'a> {
     /// Each tick with the room for its copies.
     pub command: Command<Option<Allowances<'a>>>,
     /// What the relay will deliver, for pacing.
-    pub copies: u32,
+    pub copies: Vec<LaneCopies>,
     /// Why a tick is postponed, if one is.
     pub postponement: Option<String>,
     /// For each tick that takes the place of skipped ones: its position, its timer, and their number.
@@ -138,7 +137,8 @@ impl<'a> Batch<'a> {
                 tick_ms,
                 then,
             });
-            batch.push(routed, allowances);
+            batch.copies.extend(routed.copies_of_tick(source.tenant));
+            batch.command.push(allowances, routed);
             if batch.cost + routing_cost.load(Ordering::Relaxed) >= COST_MAX {
                 break;
             }
@@ -147,13 +147,6 @@ impl<'a> Batch<'a> {
             }
         }
         batch.unless_empty(Stall::Outdated)
-    }
-
-    fn push(&mut self, tick: Routed, allowances: Option<Allowances<'a>>) {
-        // Unlike that of a publish, the first copy counts too: no request has been charged for it.
-        let copies = tick.emission.routes.len().max(1) as u64;
-        self.copies += (copies + tick.stored_bytes() / BYTES_PER_COPY as u64) as u32;
-        self.command.push(allowances, tick);
     }
 
     fn unless_empty(self, stall: Stall) -> Result<Self, Stall> {

@@ -1,9 +1,13 @@
 //! A resolved event, and how several share a command.
 
+use std::collections::BTreeMap;
+
 use crate::BodyCharge;
 use crate::EMIT_BODIES_MAX;
 use bytes::Bytes;
-use hikyaku_queue::Emission;
+use hikyaku_cluster::LaneCopies;
+use hikyaku_metadata::TenantId;
+use hikyaku_queue::{Emission, EmitRoute};
 
 use crate::costs::BYTES_PER_COPY;
 
@@ -19,20 +23,48 @@ pub struct Routed {
     pub needs_current_catalogue: bool,
     /// For its bodies and routes; to be kept until they are stored.
     pub memory: BodyCharge,
+    /// For the index of each body that goes through another tenant's topic, that tenant.
+    pub topic_owners: BTreeMap<u16, TenantId>,
 }
 
 impl Routed {
     /// What all its copies count towards the storage limit.
     pub fn stored_bytes(&self) -> u64 {
-        self.copy_sizes().map(u64::from).sum()
+        self.copy_sizes(&self.emission.routes).map(u64::from).sum()
     }
 
-    /// What it counts for pacing. The first copy is free, like a send.
-    pub fn copies(&self) -> u32 {
-        self.copy_sizes()
-            .skip(1)
-            .map(|bytes| 1 + bytes / BYTES_PER_COPY as u32)
-            .sum()
+    /// What an event counts for pacing. The first copy is free, like a send.
+    pub fn copies_of_event(&self, sender: TenantId) -> Vec<LaneCopies> {
+        let mut copies = Vec::new();
+        let mut has_free_copy = true;
+        for routes in self.routes_by_lane() {
+            let mut sizes = self.copy_sizes(routes);
+            if has_free_copy {
+                has_free_copy = sizes.next().is_none();
+            }
+            let count: u32 = sizes.map(|bytes| 1 + bytes / BYTES_PER_COPY as u32).sum();
+            if count > 0 {
+                let owner = self.topic_owner(&routes[0]).unwrap_or(sender);
+                copies.push(LaneCopies { owner, count });
+            }
+        }
+        copies
+    }
+
+    /// What a tick counts for pacing. The first copy counts too, because no request has been charged for it.
+    pub(crate) fn copies_of_tick(&self, sender: TenantId) -> impl Iterator<Item = LaneCopies> {
+        let copies = self.routes_by_lane().map(move |routes| {
+            let bytes: u64 = self.copy_sizes(routes).map(u64::from).sum();
+            LaneCopies {
+                owner: self.topic_owner(&routes[0]).unwrap_or(sender),
+                count: (routes.len() as u64 + bytes / BYTES_PER_COPY as u64) as u32,
+            }
+        });
+        let minimum = LaneCopies {
+            owner: sender,
+            count: 1,
+        };
+        copies.chain(self.emission.routes.is_empty().then_some(minimum))
     }
 
     /// What it adds to the size of a command, at most.
@@ -40,8 +72,19 @@ impl Routed {
         self.emission.encoded_bytes() + self.bodies.iter().map(Bytes::len).sum::<usize>()
     }
 
-    fn copy_sizes(&self) -> impl Iterator<Item = u32> {
-        let routes = self.emission.routes.iter();
+    fn topic_owner(&self, route: &EmitRoute) -> Option<TenantId> {
+        self.topic_owners.get(&route.body).copied()
+    }
+
+    /// Groups consecutive routes that are paced in the same lane. No group is empty.
+    fn routes_by_lane(&self) -> impl Iterator<Item = &[EmitRoute]> {
+        self.emission
+            .routes
+            .chunk_by(move |left, right| self.topic_owner(left) == self.topic_owner(right))
+    }
+
+    fn copy_sizes(&self, routes: &[EmitRoute]) -> impl Iterator<Item = u32> {
+        let routes = routes.iter();
         let stored = routes.filter(|route| route.target.is_ok() || route.dead_letter.is_some());
         stored.map(|route| self.emission.body_sizes[usize::from(route.body)])
     }

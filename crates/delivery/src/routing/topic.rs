@@ -77,6 +77,9 @@ impl Resolution<'_> {
         let body = self
             .bodies
             .add_publication(publication.encode(), size_bytes)?;
+        if topic.tenant != self.routing.source.tenant {
+            self.routed.topic_owners.insert(body, topic.tenant);
+        }
         let overflow = Overflow {
             // Otherwise the owner of one topic could stop a bus that skips, for all its targets.
             may_skip: self.overflow.may_skip || skips_full_subscribers(self.routing.node, &topic),

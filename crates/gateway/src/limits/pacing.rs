@@ -2,6 +2,7 @@
 
 use hikyaku_aws::action::ApiAction;
 use hikyaku_aws::error::AwsError;
+use hikyaku_cluster::LaneCopies;
 use hikyaku_metadata::TenantId;
 use tokio::time::timeout;
 
@@ -11,7 +12,7 @@ use crate::context::RequestContext;
 pub(crate) async fn pace_copies<A: ApiAction, G>(
     context: &RequestContext<'_, A, G>,
     owner: TenantId,
-    copies: u32,
+    copies: &[LaneCopies],
 ) -> Result<(), AwsError> {
     let paced = context.node.pace_copies(owner, copies);
     let delay = paced.map_err(|_| AwsError::throttled())?;

@@ -3,6 +3,7 @@
 use std::sync::atomic::AtomicUsize;
 use std::time::Duration;
 
+use hikyaku_cluster::LaneCopies;
 use hikyaku_delivery::routing::{Origin, Routing, RoutingError};
 use hikyaku_metadata::SourceKind;
 use hikyaku_sqs::message::stored::MessageId;
@@ -166,7 +167,11 @@ async fn start_with_topic_of_bob(subscriptions: usize) -> Fixture {
 async fn a_bus_that_skips_delivers_to_the_topic_of_a_throttled_tenant() {
     let fixture = start_with_topic_of_bob(11).await;
     // These copies take 11 s.
-    fixture.0.node.pace_copies(tenant(BOB), 110_000).unwrap();
+    let copies = LaneCopies {
+        owner: tenant(BOB),
+        count: 110_000,
+    };
+    fixture.0.node.pace_copies(tenant(BOB), &[copies]).unwrap();
 
     let event = json!({ "Entries": [{ "Source": "r", "DetailType": "d", "Detail": "{}" }] });
     let output = fixture.events(ALICE, "PutEvents", event).await;

@@ -7,9 +7,15 @@ use tokio::time::{sleep, timeout};
 
 use super::*;
 use crate::limits::activity::ACTIVE_FOR;
+use crate::limits::copy_lanes::COPIES_BURST;
+use crate::limits::fair_queue::WAIT_MAX;
 
 const NOISY: TenantId = TenantId::DEFAULT;
 const QUIET: TenantId = TenantId::SYSTEM;
+
+fn copies(owner: TenantId, count: u32) -> [LaneCopies; 1] {
+    [LaneCopies { owner, count }]
+}
 
 fn with_active(tenants: &[TenantId]) -> Background {
     let background = Background::default();
@@ -28,7 +34,10 @@ async fn a_tenant_is_alone_only_while_the_leader_says_so() {
     background.inform([NOISY]);
     assert!(!background.turn(NOISY, 1, 1 << 20).await.is_taken());
     for _ in 0..2 {
-        assert_eq!(background.pace(NOISY, 1, u32::MAX), Ok(Duration::ZERO));
+        assert_eq!(
+            background.pace(NOISY, 1, &copies(NOISY, u32::MAX)),
+            Ok(Duration::ZERO)
+        );
     }
 }
 
@@ -55,16 +64,35 @@ async fn publishes_are_delayed_by_their_tenants_copies_and_then_throttled() {
     let per_second = 2 * COPIES_PER_THREAD;
     for second in 0..=WAIT_MAX.as_secs() {
         let delay = Duration::from_secs(second).saturating_sub(COPIES_BURST);
-        assert_eq!(background.pace(NOISY, 1, per_second), Ok(delay));
+        assert_eq!(
+            background.pace(NOISY, 1, &copies(NOISY, per_second)),
+            Ok(delay)
+        );
     }
-    assert_eq!(background.pace(NOISY, 1, per_second), Err(NoTurn));
-    assert_eq!(background.pace(NOISY, 1, 0), Ok(Duration::ZERO));
-    assert_eq!(background.pace(QUIET, 2, per_second), Ok(Duration::ZERO));
+    assert_eq!(
+        background.pace(NOISY, 1, &copies(NOISY, per_second)),
+        Err(NoTurn)
+    );
+    assert_eq!(
+        background.pace(NOISY, 1, &copies(NOISY, 0)),
+        Ok(Duration::ZERO)
+    );
+    assert_eq!(
+        background.pace(QUIET, 2, &copies(QUIET, per_second)),
+        Ok(Duration::ZERO)
+    );
     let at_double_weight = Duration::from_millis(500) - COPIES_BURST;
-    assert_eq!(background.pace(QUIET, 2, 1), Ok(at_double_weight));
+    assert_eq!(
+        background.pace(QUIET, 2, &copies(QUIET, 1)),
+        Ok(at_double_weight)
+    );
 
     sleep(Duration::from_secs(1)).await;
-    assert!(background.pace(NOISY, 1, per_second).is_ok());
+    assert!(
+        background
+            .pace(NOISY, 1, &copies(NOISY, per_second))
+            .is_ok()
+    );
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -72,7 +100,7 @@ async fn a_share_grows_with_its_copies_until_another_tenant_is_delayed() {
     let background = with_active(&[NOISY, QUIET]);
     let end = Instant::now() + Duration::from_secs(2);
     while Instant::now() < end {
-        sleep(background.pace(NOISY, 1, 1_000).unwrap()).await;
+        sleep(background.pace(NOISY, 1, &copies(NOISY, 1_000)).unwrap()).await;
     }
     let grown = background.share(NOISY).unwrap();
     assert!(grown > 8.0, "{grown}");

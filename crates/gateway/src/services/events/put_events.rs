@@ -251,7 +251,8 @@ impl<'a> Submission<'a> {
             return Ok(None);
         }
         if routed.stored_bytes() > 0 && !std::mem::replace(&mut self.is_paced, true) {
-            let paced = pace_copies(call, bus.tenant, routed.copies()).await;
+            let copies = routed.copies_of_event(bus.tenant);
+            let paced = pace_copies(call, bus.tenant, &copies).await;
             paced.map_err(|error| Rejection::Request(error.into()))?;
         }
         match call.delivery.admit_routed(&mut routed).await {

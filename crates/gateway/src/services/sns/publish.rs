@@ -9,7 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures_util::future::join_all;
 use hikyaku_aws::error::AwsError;
-use hikyaku_cluster::draw_uuids;
+use hikyaku_cluster::{LaneCopies, draw_uuids};
 use hikyaku_delivery::PublishError;
 use hikyaku_delivery::costs::ROUTE_BYTES;
 use hikyaku_delivery::costs::{
@@ -246,8 +246,9 @@ async fn pace(
         further * (1 + messages[position].size_bytes / BYTES_PER_COPY)
     };
     let copies: usize = (0..messages.len()).map(copies_of).sum();
-    let copies = u32::try_from(copies).unwrap_or(u32::MAX);
-    pace_copies(call, plan.topic.tenant, copies).await
+    let count = u32::try_from(copies).unwrap_or(u32::MAX);
+    let owner = plan.topic.tenant;
+    pace_copies(call, owner, &[LaneCopies { owner, count }]).await
 }
 
 async fn match_subscriptions(
