@@ -50,13 +50,15 @@ def renew_polls(cluster: Production, connections: list[Connection], stop: Event)
 
 
 @contextmanager
-def background_traffic(cluster: Production) -> Iterator[None]:
+def background_traffic(cluster: Production, light_tenants: int = LIGHT_TENANTS) -> Iterator[None]:
     stop = Event()
     with ExitStack() as stack:
         polls = begin_polls(stack, cluster) if cluster.idle_queues else []
         pool = stack.enter_context(ThreadPoolExecutor(LIGHT_TENANTS + 1))
         stack.callback(stop.set)
-        tasks = [pool.submit(run_light_tenant, cluster, number, stop) for number in range(len(cluster.light_tenants))]
+        active = min(light_tenants, len(cluster.light_tenants))
+        numbers = [index * LIGHT_TENANTS // active for index in range(active)]
+        tasks = [pool.submit(run_light_tenant, cluster, number, stop) for number in numbers]
         tasks.append(pool.submit(renew_polls, cluster, polls, stop))
         yield
     for task in tasks:
