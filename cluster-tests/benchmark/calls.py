@@ -7,7 +7,7 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing, contextmanager
 from typing import Any
 
-from clusters import Hikyaku
+from clusters import NODES, Hikyaku
 from processes import BenchmarkError
 
 CONNECTIONS = 16
@@ -67,6 +67,12 @@ def get(port: int, path: str) -> str | None:
             return None
         response = connection.getresponse()
         return response.read().decode() if response.status == 200 else None
+
+
+def applied_entries(cluster: Hikyaku) -> float:
+    """The entries of all groups. Each node has a replica of each."""
+    lines = [line for port in cluster.node_ports for line in (get(port, "/metrics") or "").splitlines()]
+    return sum(float(line.split()[-1]) for line in lines if line.startswith("hikyaku_raft_applied_index")) / NODES
 
 
 def gauge_mb(cluster: Hikyaku, name: str) -> float:
