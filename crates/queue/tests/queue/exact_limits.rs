@@ -1,7 +1,8 @@
 //! Examples of the rules of exact limits within one partition.
 
 use hikyaku_queue::{
-    Deliver, Operation, PartitionId, QueueKind, QueueOptions, Reply, SendError, SendMessage,
+    Deliver, Look, Operation, PartitionId, PeekFilter, QueueKind, QueueOptions, Reply, SendError,
+    SendMessage,
 };
 
 use crate::support::{FIFO, HOUR, MINUTE, QUEUE, Queue, SECOND, grouped};
@@ -40,7 +41,29 @@ fn neither_retention_nor_a_purge_frees_a_slot() {
         queue.reopen();
         assert_eq!(
             (queue.receive(now, 1), queue.counts(now)),
-            (vec![], (1, 0, 0))
+            (vec![], (1, 1, 0))
+        );
+
+        let in_flight = Look {
+            max: 10,
+            filter: PeekFilter::InFlight,
+            ..Look::default()
+        };
+        let listed = queue.partition.peek(QUEUE, &in_flight, now).messages;
+        let deliveries: Vec<_> = listed
+            .iter()
+            .map(|message| (message.place.name, message.receive_number))
+            .collect();
+        assert_eq!(deliveries, [(held.name, held.receive_number)]);
+        assert!(
+            queue
+                .partition
+                .is_held(QUEUE, held.name, held.receive_number, now)
+        );
+        assert!(
+            !queue
+                .partition
+                .is_held(QUEUE, held.name, held.receive_number + 1, now)
         );
 
         assert_eq!(queue.change(now, held, 40 * SECOND), Ok(()));

@@ -93,3 +93,42 @@ fn an_in_flight_message_behind_a_backlog_is_found() {
         id
     );
 }
+
+#[test]
+fn the_slot_of_a_purged_message_is_shown_and_can_be_freed() {
+    let server = Fixture::with_queues(&[]);
+    for (queue, cap, verb, filter) in [
+        ("capped", "MaxInFlight", "release", ""),
+        ("capped.fifo", "MaxInFlight", "release", ""),
+        ("grouped", "MaxInFlightPerGroup", "release", " --group g"),
+        ("deleted", "MaxInFlight", "delete", " --in-flight"),
+    ] {
+        let mut create = format!("queue create {queue} VisibilityTimeout=3600 Hikyaku.{cap}=1");
+        if queue.ends_with(".fifo") {
+            create.push_str(" ContentBasedDeduplication=true");
+        }
+        server.ok(&create);
+        server.ok(&format!("send {queue} first --group g"));
+        server.ok(&format!("receive {queue}"));
+        server.ok(&format!("queue purge {queue} --yes"));
+        server.ok(&format!("send {queue} second --group g"));
+
+        let listed = server.json(&format!("peek {queue}"));
+        assert_eq!(listed[0]["WaitsFor"], "Deletion", "{queue}: {listed}");
+        assert_eq!(listed[1]["Body"], "second", "{queue}: {listed}");
+        if cap == "MaxInFlightPerGroup" {
+            let shown = server.ok(&format!("queue show {queue}"));
+            assert!(shown.contains("1 waiting, 1 in flight"), "{shown}");
+        }
+        let freed = server.ok(&format!(
+            "message {verb} {queue}{filter} --all-matching --yes -o name"
+        ));
+
+        assert_eq!(listed[0]["MessageId"], freed, "{queue}");
+        assert_eq!(server.contents(queue), "second,visible");
+        assert_eq!(
+            server.json(&format!("receive {queue}"))[0]["Body"],
+            "second"
+        );
+    }
+}
