@@ -10,6 +10,9 @@ use super::handle::{PartitionHandle, up_to};
 use super::unreadable::{UnreadableMessage, parse_body};
 use crate::consumer::Consumer;
 
+/// Begins the id of a removed message that still occupies a slot. Its real id was part of its body.
+const REMOVED_ID_PREFIX: &str = "removed-";
+
 /// Some messages that an operator looks at.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PeekedMessages {
@@ -58,11 +61,18 @@ pub struct PeekedMessage {
     pub group: Option<BlockedGroup>,
     /// The bytes that the sender gave.
     pub body: Bytes,
-    /// Set if the body cannot be read. Then the body is empty, and the time of the send may be 0.
+    /// Set if the body cannot be read, or was removed. Then the body is empty, and the time of the send may be 0.
     pub unreadable: Option<UnreadableMessage>,
 }
 
 impl PeekedMessage {
+    /// Whether a purge or retention has removed it, so that only its slot under a cap remains.
+    pub fn is_removed(&self) -> bool {
+        self.unreadable
+            .as_ref()
+            .is_some_and(|unreadable| unreadable.id.starts_with(REMOVED_ID_PREFIX))
+    }
+
     /// The cap or rate that it waits for, if any.
     pub fn held_by(&self) -> Option<Limit> {
         let WaitsFor::Limit(limit) = self.waits_for else {
@@ -84,7 +94,7 @@ impl PartitionHandle {
     pub async fn peek(&self, queue: QueueId, look: &Look, most_bytes: usize) -> PeekedMessages {
         let now = self.now_ms().unwrap_or(0);
         let group = self.group();
-        let (peeked, next, dates) = group.with_machine(|machine| {
+        let (mut peeked, mut next, dates) = group.with_machine(|machine| {
             let page = machine.0.peek(queue, look, now);
             let day = |at: u64| at.saturating_add_signed(machine.0.day_offset_ms(at));
             let dates = page.messages.iter().map(|message| {
@@ -102,18 +112,40 @@ impl PartitionHandle {
         });
         let mut holders = self.holders().of(queue);
         let mut last_consumers = self.holders().of_dead_letters(queue);
-        let bodies = peeked.iter().map(|message| message.body());
-        let bodies: Vec<(u64, u32)> = bodies.map(|name| (name.index, name.ordinal)).collect();
+        let stored = || {
+            peeked
+                .iter()
+                .enumerate()
+                .filter(|(_, message)| !message.is_removed)
+        };
+        let bodies: Vec<(u64, u32)> = stored()
+            .map(|(_, message)| (message.body().index, message.body().ordinal))
+            .collect();
         let read = group.read_bodies_while(&bodies, up_to(most_bytes)).await;
-        let places = peeked.iter().map(|message| message.place);
-        let last = places.take(read.bodies.len()).next_back();
-        let is_cut = read.bodies.len() < peeked.len();
-        let next = if is_cut { last } else { next };
-        let messages = peeked.into_iter().zip(dates).zip(read.bodies);
-        let messages = messages.map(|((message, dates), body)| {
-            let body = parse_body(group, message.body(), body, |(body, ())| unstamp(body));
+        let first_unread = stored()
+            .nth(read.bodies.len())
+            .map(|(position, _)| position);
+        if let Some(position) = first_unread {
+            peeked.truncate(position);
+            next = peeked.last().map(|message| message.place);
+        }
+        let mut bodies = read.bodies.into_iter();
+        let messages = peeked.into_iter().zip(dates).map(|(message, dates)| {
+            let body = match message.is_removed {
+                true => None,
+                false => bodies.next().and_then(|body| {
+                    parse_body(group, message.body(), body, |(body, ())| unstamp(body))
+                }),
+            };
             let unreadable = body.is_none().then(|| UnreadableMessage {
-                id: UnreadableMessage::id_of(self.partition(), message.body()),
+                id: match message.is_removed {
+                    true => format!(
+                        "{REMOVED_ID_PREFIX}{}.{}",
+                        self.partition(),
+                        message.place.name
+                    ),
+                    false => UnreadableMessage::id_of(self.partition(), message.body()),
+                },
                 message_group: group
                     .with_machine(|machine| machine.0.message_group_at(queue, message.place))
                     .map(|key| key.to_string()),

@@ -41,7 +41,24 @@ pub(super) async fn remove(
         removal.await.map_err(of_operation)?;
         removed.push(found.id());
     }
-    for (partition, batch) in batches(&selected.messages) {
+    let (slots, stored): (Vec<Match>, Vec<Match>) = selected
+        .messages
+        .into_iter()
+        .partition(|found| found.peeked.is_removed());
+    // Only the slot of such a message remains, and a release frees it.
+    for (partition, batch) in batches(&slots) {
+        let deliveries: Vec<_> = batch
+            .iter()
+            .map(|slot| (slot.peeked.place.name, slot.peeked.receive_number))
+            .collect();
+        let release = call
+            .node
+            .release_messages(&selected.queue, partition, &deliveries);
+        let results = batch.into_iter().zip(release.await.map_err(of_operation)?);
+        let freed = results.filter(|(_, is_freed)| *is_freed);
+        removed.extend(freed.map(|(slot, _)| slot.id()));
+    }
+    for (partition, batch) in batches(&stored) {
         let chosen = batch.iter().map(|it| it.chosen()).collect();
         let removal = call
             .node

@@ -97,7 +97,10 @@ fn no_source(name: &str) -> String {
 }
 
 /// Why the partition did not move a message.
-fn not_moved(Match { message, .. }: &Match, force: bool) -> String {
+fn not_moved(Match { message, peeked }: &Match, force: bool) -> String {
+    if peeked.is_removed() {
+        return "it was purged or has expired; release it to free its slot".to_owned();
+    }
     if message.is_in_flight() && !force {
         let seconds = message.visible_in_seconds;
         return format!(

@@ -308,6 +308,7 @@ impl Partition {
             slice.collect_live_runs(&mut live);
             let counts = slice.counts(self.applied.now);
             held += counts.visible + counts.in_flight + counts.delayed;
+            held -= slice.lease_count(self.applied.now);
         }
         live.sort_unstable_by_key(|run| (run.first_index, run.ordinal));
         let messages: u64 = live

@@ -153,7 +153,10 @@ impl Partition {
     pub fn depths(&self) -> impl Iterator<Item = (QueueId, (u64, u64))> {
         let slices = self.slices.iter();
         slices
-            .map(|(queue, Hosted { slice, .. })| (*queue, (slice.len(), slice.used_at)))
+            .map(|(queue, Hosted { slice, .. })| {
+                let depth = slice.len() + slice.lease_count(self.applied.now);
+                (*queue, (depth, slice.used_at))
+            })
             .filter(|(_, (depth, _))| *depth > 0)
     }
 
@@ -181,11 +184,12 @@ impl Partition {
         slice.is_some_and(|(slice, name)| slice.is_held(name, receive_number, now))
     }
 
-    /// Whether a message is still here, in any state, and its latest receive has this number.
+    /// Whether a message or its lease is still here, and its latest receive has this number.
     pub fn is_latest_receive(&self, queue: QueueId, name: Name, receive_number: u32) -> bool {
         let slice = self.slice(queue).zip(PackedName::from_name(name));
         let tracked = slice.and_then(|(slice, name)| slice.tracked(name));
         tracked.is_some_and(|tracked| tracked.receive_number() == receive_number)
+            || self.is_held(queue, name, receive_number, self.applied.now)
     }
 
     /// The log times at which the oldest message of a slice was sent, and at which its retention ends.

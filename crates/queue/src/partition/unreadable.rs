@@ -62,6 +62,9 @@ impl Partition {
     pub fn message_group_at(&self, queue: QueueId, place: Place) -> Option<Arc<str>> {
         let name = PackedName::from_name(place.name)?;
         let slice = self.slice(queue)?;
+        if let Some(lease) = slice.lease(name) {
+            return lease.group.clone();
+        }
         let tracked = slice.tracked(name);
         match slice.with(name) {
             Messages::Fifo(fifo) => {
@@ -113,6 +116,7 @@ impl Partition {
             dead_lettered_at: None,
             origin: None,
             group: None,
+            is_removed: false,
         });
         let messages: Vec<Peeked> = heads.by_ref().take(look.max).collect();
         let next = heads.next().and(messages.last().map(|last| last.place));

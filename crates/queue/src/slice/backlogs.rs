@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
 
 use super::Slice;
+use crate::ids::PackedName;
 use crate::limits::Limit;
 use crate::slice::messages::Messages;
 
@@ -27,10 +28,14 @@ impl Slice {
             .by_priority()
             .filter_map(|messages| Some(messages.fair()?.at(messages.tracked(), now)));
         let of_standard = fair.flat_map(|groups| groups.backlogs());
+        let of_leases = self
+            .leases_after(PackedName::BEFORE_ALL, now)
+            .filter_map(|(_, lease)| Some((lease.group.as_deref()?, 0, 1)));
+        let has_one_part = self.by_priority().count() == 1 && self.lease_count(now) == 0;
         let mut groups = match &self.messages {
             Messages::Fifo(fifo) => largest(fifo.backlogs(now), max),
-            Messages::Standard(_) if self.by_priority().count() == 1 => largest(of_standard, max),
-            Messages::Standard(_) => largest(summed(of_standard), max),
+            Messages::Standard(_) if has_one_part => largest(of_standard, max),
+            Messages::Standard(_) => largest(summed(of_standard.chain(of_leases)), max),
         };
         for group in &mut groups {
             group.held_by = self.reached_limit(Some(&group.id), now);
@@ -39,7 +44,7 @@ impl Slice {
     }
 }
 
-/// Adds up the parts that a group has in each priority.
+/// Adds up the parts that a group has in each priority, and its leases.
 fn summed<'a>(
     parts: impl Iterator<Item = (&'a str, u64, u64)>,
 ) -> impl Iterator<Item = (&'a str, u64, u64)> {

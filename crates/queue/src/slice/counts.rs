@@ -19,7 +19,8 @@ pub struct Counts {
     /// The visible messages beyond those that caps and rates allow now. A message group that has a token counts as having
     /// its whole burst. On a FIFO queue with a rate per group, this includes the messages of blocked groups.
     pub held: u64,
-    /// Messages received and not yet deleted or visible again.
+    /// Messages received and not yet deleted or visible again. This includes the purged and expired messages that
+    /// still occupy a slot under a cap.
     pub in_flight: u64,
     /// Messages that were never visible yet.
     pub delayed: u64,

@@ -1,4 +1,4 @@
-//! Starts, changes and ends the leases of a slice.
+//! Starts, lists, changes and ends the leases of a slice.
 
 use super::Slice;
 use crate::ids::PackedName;
@@ -25,6 +25,35 @@ impl Slice {
         next_end.is_some_and(|end| end <= now)
             && !self.lacks_turn()
             && self.by_priority().any(|messages| messages.visible(now) > 0)
+    }
+
+    /// The lease of a removed message. It may have ended since the last advance.
+    pub fn lease(&self, name: PackedName) -> Option<&Lease> {
+        self.occupied()?.leases.get(&name)
+    }
+
+    /// The number of leases that last beyond `now`.
+    pub fn lease_count(&self, now: u64) -> u64 {
+        self.occupied().map_or(0, |slots| {
+            let ended = slots
+                .by_deadline
+                .iter()
+                .take_while(|((deadline, _), ())| *deadline <= now);
+            slots.leases() - ended.count() as u64
+        })
+    }
+
+    /// The leases after a name that last beyond `now`, by name.
+    pub(super) fn leases_after(
+        &self,
+        after: PackedName,
+        now: u64,
+    ) -> impl Iterator<Item = (PackedName, &Lease)> {
+        self.occupied()
+            .into_iter()
+            .flat_map(move |slots| slots.leases.range_from(&after))
+            .map(|(name, lease)| (*name, lease))
+            .filter(move |(name, lease)| *name > after && lease.deadline > now)
     }
 
     /// The leases of all messages in flight.

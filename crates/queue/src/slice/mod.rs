@@ -457,9 +457,11 @@ impl Slice {
             self.scheduled_count() - self.keyed_timers().map_or(0, KeyedTimers::tombstones);
         let mut counts = Counts {
             held: self.held(now),
+            in_flight: self.lease_count(now),
             delayed,
             ..Counts::default()
         };
+        counts.quiet.in_flight = counts.in_flight;
         counts.quiet.delayed = delayed;
         self.by_priority().for_each(|it| counts.add(it.counts(now)));
         counts

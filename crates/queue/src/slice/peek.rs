@@ -1,4 +1,6 @@
 //! Messages as they wait, for operators: nothing is handed out, and nothing changes.
+//!
+//! The lease of a removed message is listed as a message in flight, because it occupies a slot.
 
 use crate::ids::{Name, PackedName};
 use crate::limits::Limit;
@@ -116,6 +118,8 @@ pub struct Peeked {
     pub origin: Option<Box<Origin>>,
     /// Its message group, with [`PeekFilter::BlockedGroups`].
     pub group: Option<BlockedGroup>,
+    /// Whether a purge or retention has removed it while it was in flight. Only its lease remains, so it has no body.
+    pub is_removed: bool,
 }
 
 impl Peeked {
@@ -142,15 +146,7 @@ impl Slice {
         let after_name = after.map_or(PackedName::new(0, 0), |(_, name)| name);
         match (look.filter, &self.messages) {
             (PeekFilter::All, _) => self.peek_all(look, after, moment),
-            (PeekFilter::InFlight, _) => {
-                let tracked = merged(self.by_priority().map(|it| it.tracked().after(after_name)));
-                let tracked = tracked.map(|(name, tracked)| {
-                    let found = (name, name, (WaitsFor::Deletion, tracked.visible_at));
-                    let peeked = tracked.is_in_flight(now).then(|| self.peeked(found, now));
-                    (name, peeked)
-                });
-                scan(tracked, look.max)
-            }
+            (PeekFilter::InFlight, _) => self.peek_in_flight(after_name, look.max, now),
             (PeekFilter::BlockedGroups, Messages::Fifo(fifo)) => {
                 let peeked = |(found, group)| Peeked {
                     group: Some(group),
@@ -163,6 +159,29 @@ impl Slice {
                 PeekPage::default()
             }
         }
+    }
+
+    fn peek_in_flight(&self, after: PackedName, max: usize, now: u64) -> PeekPage {
+        let mut tracked = merged(
+            self.by_priority()
+                .map(|messages| messages.tracked().after(after)),
+        )
+        .map(|(name, tracked)| {
+            (
+                name,
+                tracked.is_in_flight(now).then_some(tracked.visible_at),
+            )
+        });
+        let mut leases = self
+            .leases_after(after, now)
+            .map(|(name, lease)| (name, Some(lease.deadline)));
+        let deadlines: [&mut dyn Iterator<Item = (PackedName, Option<u64>)>; 2] =
+            [&mut tracked, &mut leases];
+        let candidates = merged(deadlines.into_iter()).map(|(name, deadline)| {
+            let found = deadline.map(|deadline| (name, name, (WaitsFor::Deletion, deadline)));
+            (name, found.map(|found| self.peeked(found, now)))
+        });
+        scan(candidates, max)
     }
 
     fn peek_all(
@@ -186,6 +205,14 @@ impl Slice {
             },
         });
         let mut found: Vec<Found> = found.collect();
+        // The leases of a FIFO queue have no message group.
+        if look.message_group.is_none() || matches!(self.messages, Messages::Standard(_)) {
+            let after_head = after.map_or(PackedName::BEFORE_ALL, |(head, _)| head);
+            let leases = self.leases_after(after_head, now).take(look.max);
+            found.extend(
+                leases.map(|(name, lease)| (name, name, (WaitsFor::Deletion, lease.deadline))),
+            );
+        }
         found.sort_by_key(|(head, name, _)| (*head, *name));
         let found = found.into_iter().take(look.max);
         let mut messages: Vec<Peeked> = found.map(|it| self.peeked(it, now)).collect();
@@ -242,7 +269,10 @@ impl Slice {
     pub(super) fn peeked(&self, (head, name, (waits_for, visible_at)): Found, now: u64) -> Peeked {
         let messages = self.with(name);
         let tracked = messages.tracked().get(name);
-        let receive_count = tracked.map_or(0, |tracked| tracked.receive_count);
+        let lease = self.lease(name);
+        // A lease has no receive count, which usually equals the receive number.
+        let lease_number = lease.map_or(0, |lease| lease.receive_number);
+        let receive_count = tracked.map_or(lease_number, |tracked| tracked.receive_count);
         let received = tracked.filter(|_| receive_count > 0);
         let transferred = messages.transferred().get(name);
         let received_before = transferred.filter(|it| it.receive_count > 0);
@@ -258,7 +288,7 @@ impl Slice {
                 waits_for => waits_for,
             },
             visible_at: Some(visible_at).filter(|at| *at > now),
-            receive_number: tracked.map_or(0, |tracked| tracked.receive_number()),
+            receive_number: tracked.map_or(lease_number, |tracked| tracked.receive_number()),
             receive_count: receive_count.max(messages.received_before(name)),
             first_received_at: received_before
                 .map(|it| it.first_received_at)
@@ -267,11 +297,15 @@ impl Slice {
             dead_lettered_at: dead_lettered_at(messages, name),
             origin: messages.transferred().origin(name),
             group: None,
+            is_removed: lease.is_some(),
         }
     }
 
     /// Whether the latest receive of a message has this number and its visibility timeout lasts.
     pub fn is_held(&self, name: PackedName, receive_number: u32, now: u64) -> bool {
+        if let Some(lease) = self.lease(name) {
+            return lease.receive_number == receive_number && lease.deadline > now;
+        }
         let tracked = self.tracked(name);
         tracked.is_some_and(|it| {
             it.receive_number() == receive_number && it.visible_at > now && !it.is_backing_off()

@@ -312,7 +312,7 @@ impl Run {
                 .and_then(|it| it.group);
             match group[0].waits_for {
                 WaitsFor::Deletion | WaitsFor::Resume | WaitsFor::Backoff => {
-                    assert_eq!(listed.is_some(), is_fifo)
+                    assert_eq!(listed.is_some(), is_fifo && !group[0].is_removed)
                 }
                 WaitsFor::Receive | WaitsFor::Limit(_) => assert_eq!(listed, None),
                 WaitsFor::Delay | WaitsFor::Group => assert!(listed.iter().all(|it| it.paused)),

@@ -47,6 +47,14 @@ impl Queue {
                 .unwrap_or(&0)
     }
 
+    /// The leases that operators see as messages in flight.
+    pub(super) fn lasting_leases(&self, now: u64) -> impl Iterator<Item = &Lease> {
+        self.exact
+            .leases
+            .iter()
+            .filter(move |lease| lease.deadline > now)
+    }
+
     /// The leases of those messages that are in flight.
     pub(super) fn leases_of<'a>(
         &self,

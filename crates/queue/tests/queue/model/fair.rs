@@ -217,7 +217,7 @@ impl Queue {
         let oldest = quiet().filter_map(|it| self.waits_since(it)).min();
         QuietCounts {
             visible: quiet().count() as u64 - in_flight - delayed,
-            in_flight,
+            in_flight: in_flight + self.lasting_leases(now).count() as u64,
             delayed: delayed + self.scheduled.len() as u64,
             oldest_sent_at: oldest.map(|sent_at| sent_at.min(now)),
         }

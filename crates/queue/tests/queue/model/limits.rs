@@ -228,7 +228,14 @@ impl Queue {
             .messages
             .iter()
             .map(|message| message.message_group.as_str());
-        let ids: BTreeSet<&str> = ids.filter(|id| !id.is_empty()).collect();
+        let leased: Vec<&str> = self
+            .lasting_leases(now)
+            .filter_map(|lease| lease.group.as_deref())
+            .collect();
+        let ids: BTreeSet<&str> = ids
+            .chain(leased.iter().copied())
+            .filter(|id| !id.is_empty())
+            .collect();
         let backlog = |id: &str| {
             let of_group = self
                 .messages
@@ -253,10 +260,11 @@ impl Queue {
                 (Limit::MaxInFlight, self.slots(None, now, &[])),
                 (Limit::Rate, self.tokens(None, now)),
             ];
+            let leases = leased.iter().filter(|group| **group == id).count();
             GroupBacklog {
                 id: id.to_owned(),
                 waiting: waiting.len() as u64,
-                in_flight: in_flight.len() as u64,
+                in_flight: (in_flight.len() + leases) as u64,
                 held_by: rooms
                     .into_iter()
                     .take(if self.lacks_turn() { 2 } else { 4 })

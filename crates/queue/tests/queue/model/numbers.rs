@@ -35,7 +35,7 @@ impl Queue {
         Counts {
             visible,
             held: visible - self.within_limits(now) as u64,
-            in_flight,
+            in_flight: in_flight + self.lasting_leases(now).count() as u64,
             delayed: delayed + self.scheduled.len() as u64,
             oldest_sent_at: oldest.map(|sent_at| sent_at.min(now)),
             noisy_groups: (0..PRIORITIES)
