@@ -27,7 +27,7 @@ use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::rest::RestRequest;
 use hikyaku_aws::protocol::{self, Input, Protocol, Reply, ServiceError};
 use hikyaku_cluster::RequestClass;
-use hikyaku_cluster::{BYTES_PER_COST, Entropy, SystemEntropy, Turn, draw_uuid};
+use hikyaku_cluster::{BYTES_PER_COST, BodyPermit, Entropy, SystemEntropy, Turn, draw_uuid};
 use hikyaku_delivery::Delivery;
 use hikyaku_delivery::cpu_bound;
 use hikyaku_delivery::policy_work::charge_for_policies;
@@ -48,6 +48,7 @@ use crate::gateway::{Gateway, NO_HOST};
 use crate::http::action_output::ActionOutput;
 use crate::http::client::Client;
 use crate::http::connection::{RequestBody, Response};
+use crate::http::detach::POLL_BODY_BYTES_MAX;
 use crate::http::responses::{response_of, success};
 use crate::http::route::Route;
 use crate::http::timeouts::Phase;
@@ -97,6 +98,8 @@ struct Admitted<'a> {
     input: Input<'a>,
     /// The size of its body and query string.
     bytes: u64,
+    /// The memory that is reserved for its body.
+    memory: Mutex<Option<BodyPermit>>,
 }
 
 /// The response to a request, and what is recorded about it.
@@ -238,7 +241,7 @@ impl Pipeline<'_> {
         target: &mut Target,
         body: RequestBody,
     ) -> Result<Outcome, AwsError> {
-        let (caller, body, _memory) = self.authenticate(target, body).await?;
+        let (caller, body, memory) = self.authenticate(target, body).await?;
         target.tenant = caller.tenant().id;
         if target.action.is_none() && !caller.is_exchange() {
             // Until the form is parsed, errors are those of the service that the request is signed for.
@@ -290,6 +293,7 @@ impl Pipeline<'_> {
             caller: &caller,
             input,
             bytes: (query.len() + body.len()) as u64,
+            memory: Mutex::new(memory),
         };
         let serve = Serve {
             pipeline: self,
@@ -437,6 +441,9 @@ impl Pipeline<'_> {
         // A cancelled receive returns its messages. Any other cancelled action could take effect without being billed.
         if class != RequestClass::Receive {
             self.phase.require_finish();
+        } else if request.bytes <= POLL_BODY_BYTES_MAX as u64 {
+            // Waiting polls must not fill the memory for bodies. The limit on connections bounds such small bodies.
+            *request.memory.lock() = None;
         }
         let body = match audit_rule {
             Some(rule) => Box::pin(audit::run::<S>(parsed, &context, rule)).await?,

@@ -199,8 +199,7 @@ impl Gateway {
         };
         drop(permit);
         match shaken {
-            // Boxed, so that connections without TLS do not take memory for it.
-            Ok(stream) => Box::pin(self.serve_stream(stream, address, phase, admitted)).await,
+            Ok(stream) => self.serve_stream(stream, address, phase, admitted).await,
             Err(error) => {
                 self.metrics.count_failed_handshake();
                 tracing::debug!(%error, "TLS handshake failed");

@@ -23,6 +23,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
 use crate::config::GatewayLimits;
+use crate::http::detach::{POLL_BODY_BYTES_MAX, RequestPace, detach_head};
 use crate::http::timeouts::{Phase, TimeoutStream};
 
 /// An answer whose body is in memory.
@@ -38,6 +39,8 @@ pub(crate) struct RequestBody {
     phase: Phase,
     /// Whether it was read to its end.
     complete: bool,
+    /// Whether a small body is copied out of the read buffer: see [`crate::http::detach`].
+    detaches: bool,
 }
 
 /// Why a body was not read.
@@ -80,7 +83,7 @@ impl RequestBody {
         }
     }
 
-    /// Reads the body; without copying if it came in one piece.
+    /// Reads the body; without copying if it came in one piece and is not to be detached.
     pub(crate) async fn read(mut self) -> Result<Bytes, BodyError> {
         let limit_bytes = self.limit_bytes;
         let too_long = BodyError::TooLong { limit_bytes };
@@ -110,10 +113,12 @@ impl RequestBody {
         }
         self.complete = true;
         self.phase.request_read();
-        Ok(if gathered.is_empty() {
-            whole
-        } else {
+        Ok(if !gathered.is_empty() {
             gathered.freeze()
+        } else if self.detaches && whole.len() <= POLL_BODY_BYTES_MAX {
+            Bytes::copy_from_slice(&whole)
+        } else {
+            whole
         })
     }
 }
@@ -187,16 +192,22 @@ where
         return ended();
     }
     let io = TokioIo::new(io);
+    let pace = Mutex::new(RequestPace::default());
     let limit_bytes = limits.wire_bytes();
     let interrupted = &Mutex::new(None);
     let service = service_fn(|request: http::Request<Incoming>| {
         phase.head_read();
-        let (parts, incoming) = request.into_parts();
+        let (mut parts, incoming) = request.into_parts();
+        let detaches = pace.lock().count_request(Instant::now());
+        if detaches {
+            detach_head(&mut parts);
+        }
         let body = RequestBody {
             incoming,
             limit_bytes,
             phase: phase.clone(),
             complete: false,
+            detaches,
         };
         let mut request = RunningRequest {
             answer: Some(handler(parts, body)),

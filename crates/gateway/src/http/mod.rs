@@ -5,6 +5,7 @@ pub(crate) mod action_output;
 pub(crate) mod client;
 pub(crate) mod connection;
 pub(crate) mod cors;
+pub(crate) mod detach;
 pub(crate) mod link;
 pub(crate) mod listener;
 pub(crate) mod responses;

@@ -348,14 +348,16 @@ impl<Io: AsyncRead + Unpin> AsyncRead for TimeoutStream<Io> {
         cx: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        if let Some(byte) = self.first.take() {
+        // The first byte comes together with those behind it, because hyper would double its buffer for a second read.
+        let first = self.first.take();
+        if let Some(byte) = first {
             buffer.put_slice(&[byte]);
-            return Poll::Ready(Ok(()));
         }
         let before = buffer.filled().len();
         match Pin::new(&mut self.io).poll_read(cx, buffer) {
             Poll::Ready(Ok(())) => Poll::Ready(self.received(buffer.filled().len() - before)),
             Poll::Ready(Err(error)) => Poll::Ready(Err(error)),
+            Poll::Pending if first.is_some() => Poll::Ready(Ok(())),
             Poll::Pending if self.read_timed_out(cx) => {
                 Poll::Ready(Err(io::ErrorKind::TimedOut.into()))
             }

@@ -22,17 +22,19 @@ pub(crate) enum HandshakeError {
 }
 
 /// Runs the handshake with a client, for at most `timeout`.
+///
+/// The stream is boxed, because it takes over 1 KiB in each future that it is passed through.
 pub(crate) async fn accept<Io>(
     config: &Arc<ServerConfig>,
     io: Io,
     timeout: Duration,
-) -> Result<TlsStream<Io>, HandshakeError>
+) -> Result<Box<TlsStream<Io>>, HandshakeError>
 where
     Io: AsyncRead + AsyncWrite + Unpin,
 {
     let handshake = TlsAcceptor::from(Arc::clone(config)).accept(io);
     match tokio::time::timeout(timeout, handshake).await {
-        Ok(stream) => Ok(stream?),
+        Ok(stream) => Ok(Box::new(stream?)),
         Err(_) => Err(HandshakeError::TooSlow(timeout)),
     }
 }
