@@ -280,6 +280,21 @@ pub struct Answer {
     /// of a receive: time of day of each send, one per delivery
     #[prost(uint64, repeated, tag = "4")]
     pub sent_at_ms: ::prost::alloc::vec::Vec<u64>,
+    /// of a probe that found messages; absent before 0.23.0
+    #[prost(message, optional, tag = "90")]
+    pub receivable: ::core::option::Option<Receivable>,
+}
+/// A process's share of the messages that a queue can deliver in one partition.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct Receivable {
+    #[prost(uint32, tag = "1")]
+    pub messages: u32,
+    /// how many concurrent receives can find some of them
+    #[prost(uint32, tag = "2")]
+    pub receives: u32,
+    /// other probes or receives still wait at the leader
+    #[prost(bool, tag = "3")]
+    pub has_other_polls: bool,
 }
 /// The command may or may not take effect: try again with the same request id.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
@@ -324,7 +339,7 @@ pub struct ParkRequest {
     #[prost(uint32, tag = "45")]
     pub known_formats: u32,
 }
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CountsRequest {
     #[prost(uint32, tag = "1")]
     pub partition: u32,
@@ -333,9 +348,22 @@ pub struct CountsRequest {
     /// requests `groups` instead of `counts`; ignored before 0.12.0
     #[prost(bool, tag = "3")]
     pub by_group: bool,
+    /// requests the counts of each; ignored before 0.23.0
+    #[prost(uint32, repeated, tag = "4")]
+    pub partitions: ::prost::alloc::vec::Vec<u32>,
+}
+/// The counts of one of several partitions.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct PartitionCounts {
+    /// absent: the node does not lead the partition
+    #[prost(message, optional, tag = "1")]
+    pub counts: ::core::option::Option<Counts>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct CountsResponse {
+    /// in the order of the request
+    #[prost(message, repeated, tag = "4")]
+    pub partitions: ::prost::alloc::vec::Vec<PartitionCounts>,
     #[prost(oneof = "counts_response::Result", tags = "1, 2, 3")]
     pub result: ::core::option::Option<counts_response::Result>,
 }
@@ -578,12 +606,30 @@ pub struct QueueNumbers {
     #[prost(double, tag = "6")]
     pub deleted_per_second: f64,
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumptionRequest {
     #[prost(uint64, repeated, tag = "1")]
     pub queues: ::prost::alloc::vec::Vec<u64>,
     #[prost(bool, tag = "2")]
     pub with_consumers: bool,
+    /// the process whose earlier report `waiting` replaces; ignored before 0.23.0
+    #[prost(uint64, optional, tag = "3")]
+    pub reporter: ::core::option::Option<u64>,
+    #[prost(message, repeated, tag = "4")]
+    pub waiting: ::prost::alloc::vec::Vec<WaitingPolls>,
+}
+/// The long polls of one consumer that wait in the reporting process.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct WaitingPolls {
+    #[prost(uint64, tag = "1")]
+    pub queue: u64,
+    #[prost(uint32, tag = "2")]
+    pub partition: u32,
+    /// as in SubmitRequest
+    #[prost(string, tag = "3")]
+    pub consumer: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "4")]
+    pub polls: u32,
 }
 /// What the node has recently observed as a leader of partitions.
 #[derive(Clone, PartialEq, ::prost::Message)]

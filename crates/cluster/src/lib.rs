@@ -32,6 +32,7 @@ mod limits;
 mod metadata;
 mod node;
 mod partition;
+mod polls;
 mod ports;
 mod queue_reports;
 mod recovery;

@@ -166,6 +166,7 @@ pub fn seeds() -> Vec<Vec<u8>> {
             bodies: vec![Bytes::new()],
             now_ms: 5,
             sent_at_ms: vec![4, u64::MAX],
+            receivable: None,
         })),
     };
     let stored = node::StoredMembership {

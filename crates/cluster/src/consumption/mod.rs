@@ -13,6 +13,6 @@ mod window;
 pub use durations::Durations;
 pub use outcomes::{LateReceive, Outcomes};
 pub use ranking::keep_first_of_each_tenant;
-pub use recent::{ConsumerActivity, QueueConsumption};
+pub use recent::{CONSUMERS_REPORTED, ConsumerActivity, QueueConsumption};
 pub use report::ConsumptionReport;
 pub use table::{ConsumptionTable, OutcomeTotals};

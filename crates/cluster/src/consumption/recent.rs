@@ -9,7 +9,7 @@ use super::outcomes::{LateReceive, Outcomes};
 use crate::consumer::Consumer;
 
 /// The most consumers that are reported for a queue.
-const CONSUMERS_REPORTED: usize = 100;
+pub const CONSUMERS_REPORTED: usize = 100;
 
 /// The recent past of a queue.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -40,7 +40,8 @@ pub struct ConsumerActivity {
 }
 
 impl QueueConsumption {
-    /// Adds the consumers of other partitions. A long poll waits in all partitions of its queue at once.
+    /// Adds the consumers of other partitions. Waiting polls are not summed, because a process before 0.23.0 parks
+    /// each poll in all partitions. Later releases report their polls to the first partition.
     pub(super) fn add_consumers(&mut self, more: impl IntoIterator<Item = ConsumerActivity>) {
         let consumers = &mut self.consumers;
         consumers.extend(more);

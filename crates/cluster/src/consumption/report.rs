@@ -99,6 +99,7 @@ impl Node {
             let request = wire::ConsumptionRequest {
                 queues,
                 with_consumers,
+                ..Default::default()
             };
             let response = if node == view.node {
                 tokio::task::yield_now().await;
@@ -116,11 +117,16 @@ impl Node {
 }
 
 impl ClusterView {
-    /// The response to a reader.
+    /// The response to a reader, or to a process that reports its waiting polls.
     pub fn consumption_here(
         &self,
         request: &wire::ConsumptionRequest,
     ) -> wire::ConsumptionResponse {
+        if let Some(process) = request.reporter {
+            self.consumption
+                .set_waiting_polls(process, &request.waiting);
+            return wire::ConsumptionResponse::default();
+        }
         let recent = request.queues.iter().map(|queue| {
             let found = self
                 .consumption

@@ -10,6 +10,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
+use hikyaku_proto::node as wire;
 use hikyaku_queue::{PartitionId, QueueId};
 use hikyaku_tasks::Mutex;
 use tokio::time::Instant;
@@ -36,6 +37,9 @@ const SWEEP_INTERVAL: Duration = Duration::from_mins(1);
 /// The most consumers, each counted in every partition that it polls: about 8 MiB. Tenants share them.
 const CONSUMERS_MAX: usize = 16_384;
 
+/// How long a process's report of its waiting polls counts. It outlasts a lost report.
+const REPORT_LIFE: Duration = Duration::from_secs(7);
+
 /// Finds the tenant of a queue; `None` if the queue does not exist.
 type OwnerOf = Box<dyn Fn(QueueId) -> Option<TenantId> + Send + Sync>;
 
@@ -43,6 +47,23 @@ type OwnerOf = Box<dyn Fn(QueueId) -> Option<TenantId> + Send + Sync>;
 pub struct ConsumptionTable {
     owner_of: OwnerOf,
     state: Mutex<State>,
+    /// The latest report of each process.
+    reports: Mutex<BTreeMap<u64, PollReport>>,
+}
+
+/// The polls that wait in one process. They count for their consumers until the report is dropped.
+struct PollReport {
+    received_at: Instant,
+    /// The reference to a consumer counts as one poll. The number is that of its other polls.
+    consumers: Vec<(SharedConsumer, u64)>,
+}
+
+impl Drop for PollReport {
+    fn drop(&mut self) {
+        for (consumer, other_polls) in &self.consumers {
+            lock(consumer).other_polls -= other_polls;
+        }
+    }
 }
 
 struct State {
@@ -70,6 +91,8 @@ struct ConsumerEntry {
     consumer: Consumer,
     seen_at: Instant,
     received: Window<u64>,
+    /// The reported polls that hold no reference to this entry.
+    other_polls: u64,
 }
 
 /// What this node has counted since a queue was last idle for an hour.
@@ -107,6 +130,7 @@ impl ConsumptionTable {
         Self {
             owner_of: Box::new(owner_of),
             state: Mutex::new(state),
+            reports: Mutex::default(),
         }
     }
 
@@ -135,9 +159,41 @@ impl ConsumptionTable {
             consumer: consumer.clone(),
             seen_at: now,
             received: Window::new(RATE_PERIOD, now),
+            other_polls: 0,
         }));
         entry.consumers.insert((hash, partition), Arc::clone(&new));
         Some(ObservedReceive(new))
+    }
+
+    /// Replaces the polls that wait in a process.
+    pub fn set_waiting_polls(&self, process: u64, waiting: &[wire::WaitingPolls]) {
+        self.reports.lock().remove(&process);
+        let received_at = Instant::now();
+        let consumers = waiting.iter().filter_map(|reported| {
+            let consumer = Consumer::from_wire(&reported.consumer)?;
+            let partition = PartitionId(reported.partition);
+            let shared = self
+                .begin_receive(QueueId(reported.queue), partition, &consumer)?
+                .0;
+            let other_polls = u64::from(reported.polls.saturating_sub(1));
+            let mut entry = lock(&shared);
+            entry.seen_at = received_at;
+            entry.other_polls += other_polls;
+            drop(entry);
+            Some((shared, other_polls))
+        });
+        let report = PollReport {
+            received_at,
+            consumers: consumers.collect(),
+        };
+        self.reports.lock().insert(process, report);
+    }
+
+    /// Forgets the polls of processes that have stopped reporting.
+    pub fn expire_waiting_polls(&self) {
+        self.reports
+            .lock()
+            .retain(|_, report| report.received_at.elapsed() < REPORT_LIFE);
     }
 
     /// Adds what a partition has counted since its last call, which is due about every second.
@@ -279,8 +335,8 @@ fn use_queue(
 
 /// `None` if the consumer is no longer recent.
 fn activity(shared: &SharedConsumer, now: Instant) -> Option<ConsumerActivity> {
-    let waiting_polls = Arc::strong_count(shared) as u64 - 1;
     let entry = &mut *lock(shared);
+    let waiting_polls = Arc::strong_count(shared) as u64 - 1 + entry.other_polls;
     let idle = match waiting_polls {
         0 => now.saturating_duration_since(entry.seen_at),
         _ => Duration::ZERO,

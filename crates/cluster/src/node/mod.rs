@@ -52,6 +52,7 @@ use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
 use crate::partition::PartitionHandle;
+use crate::polls::WaitLists;
 use crate::ports::{Clock, Entropy};
 use crate::router::Router;
 use crate::router::stored_bytes::StoredBytes;
@@ -74,6 +75,7 @@ pub struct Node {
     key_use: Arc<KeyUse>,
     settings_sync: Arc<SettingsSync>,
     stored_bytes: StoredBytes,
+    wait_lists: Arc<WaitLists>,
     schedule_creations: Creations,
     demand: Arc<DemandReports>,
     limit_rejections: LimitRejections,
@@ -183,6 +185,16 @@ impl Node {
     /// Sends commands to partition leaders.
     pub fn router(&self) -> &Router {
         &self.view.router
+    }
+
+    /// The long polls that wait in this process.
+    pub(crate) fn wait_lists(&self) -> &WaitLists {
+        &self.wait_lists
+    }
+
+    /// The requests that this process has sent to nodes, by kind. Those of Raft are not counted.
+    pub fn peer_requests(&self) -> [(&'static str, u64); 2] {
+        self.view.peers.requests_by_kind()
     }
 
     /// The machine's clocks.

@@ -154,6 +154,7 @@ impl PeerRequestHandler {
                     _permits: permits,
                 });
                 SubmitResult::Answer(wire::Answer {
+                    receivable: answered.receivable,
                     reply,
                     bodies,
                     now_ms,
@@ -279,6 +280,7 @@ impl NodeCalls for PeerRequestHandler {
                 }),
             };
             wire::CountsResponse {
+                partitions: self.view.router.counts_for_peer(&request.partitions, queue),
                 result: Some(result),
             }
         })

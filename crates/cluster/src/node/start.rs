@@ -185,6 +185,7 @@ impl Node {
             dissemination,
             key_use: Arc::default(),
             stored_bytes: StoredBytes::default(),
+            wait_lists: Arc::default(),
             schedule_creations: Default::default(),
             time_keeper,
             stop,
@@ -319,9 +320,11 @@ impl Node {
         };
         let key_use = (Arc::clone(&self.key_use), Arc::clone(&view.control));
         let settings = (Arc::clone(&self.settings_sync), Arc::clone(&view.control));
+        let polls = (Arc::clone(&self.wait_lists), Arc::clone(view));
         let restarts = monitor_restarts(Arc::clone(view));
         vec![
             supervisor.spawn_critical("restart_monitor", restarts),
+            supervisor.spawn_restarting("long_polls", polls, |(lists, view)| lists.run(view)),
             supervisor.spawn_restarting("catalogue_check", view.clone(), check_catalogue),
             supervisor.spawn_restarting(
                 "catalogue_cache",

@@ -1,6 +1,7 @@
 //! A command on its way through the leader's task, and its answer.
 
 use bytes::Bytes;
+use hikyaku_proto::node::Receivable;
 use hikyaku_queue::{Command, Operation, Reply};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
@@ -65,7 +66,19 @@ impl Call {
     /// Answers with the machine's reply, at log time `now_ms`.
     pub fn answer(self, reply: Reply, now_ms: u64) {
         self.finish(Ok(Answered {
+            receivable: None,
             reply,
+            unconfirmed: None,
+            contention: Contention::default(),
+            now_ms,
+        }));
+    }
+
+    /// Responds to a probe whose queue has messages.
+    pub fn answer_probe(self, receivable: Receivable, now_ms: u64) {
+        self.finish(Ok(Answered {
+            reply: Reply::Received(Vec::new()),
+            receivable: Some(receivable),
             unconfirmed: None,
             contention: Contention::default(),
             now_ms,
@@ -94,6 +107,8 @@ pub fn is_probe(operation: &Operation) -> bool {
 pub struct Answered {
     /// The reply. A receive's deliveries are in `unconfirmed` instead.
     pub reply: Reply,
+    /// What a probe has found.
+    pub receivable: Option<Receivable>,
     /// The messages that a receive handed out.
     pub unconfirmed: Option<UnconfirmedDeliveries>,
     /// For an empty receive, the deliveries that may yet return to its queue.

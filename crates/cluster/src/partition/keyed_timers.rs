@@ -27,6 +27,7 @@ impl PartitionHandle {
             .with_machine(|machine| machine.0.timers(queue, query));
         page.day_ms = self.effective_time_ms();
         Ok(Answered {
+            receivable: None,
             reply: Reply::Timers(page),
             unconfirmed: None,
             contention: Contention::default(),

@@ -91,8 +91,14 @@ impl LongPolls {
 
     /// Whether polls of this queue wait, apart from those being granted.
     pub fn has_waiting(&self, queue: QueueId) -> bool {
-        let parked = self.queues.get(&queue);
-        parked.is_some_and(|parked| !parked.polls.is_empty())
+        self.waiting(queue) > 0
+    }
+
+    /// How many polls of this queue wait, apart from those being granted.
+    pub fn waiting(&self, queue: QueueId) -> usize {
+        self.queues
+            .get(&queue)
+            .map_or(0, |parked| parked.polls.len())
     }
 
     /// How many grants of this queue are under way.

@@ -23,6 +23,7 @@ pub(super) enum Attempt {
 
 pub(super) struct Found {
     pub(super) reply: Reply,
+    pub(super) receivable: Option<wire::Receivable>,
     pub(super) delivered: Vec<Delivered>,
 }
 
@@ -41,14 +42,20 @@ pub(super) async fn local_attempt(
             let Some(read) = handle.unless_disk_hangs(read).await else {
                 return Attempt::Again { no_effect: false };
             };
-            let found = read.map(|delivered| Found { reply, delivered });
+            let found = read.map(|delivered| Found {
+                reply,
+                receivable: None,
+                delivered,
+            });
             Attempt::Done(found.map_err(|NoRoom { bytes }| CallError::NoRoom { bytes }))
         }
         Ok(Answered {
             reply,
             unconfirmed: None,
+            receivable,
             ..
         }) => Attempt::Done(Ok(Found {
+            receivable,
             reply,
             delivered: Vec::new(),
         })),
@@ -115,6 +122,7 @@ pub(super) fn remote_attempt(response: wire::SubmitResponse, memory: &BodyMemory
     };
     let Reply::Received(deliveries) = reply else {
         return Attempt::Done(Ok(Found {
+            receivable: None,
             reply,
             delivered: Vec::new(),
         }));
@@ -137,6 +145,7 @@ pub(super) fn remote_attempt(response: wire::SubmitResponse, memory: &BodyMemory
         .collect();
     Attempt::Done(Ok(Found {
         reply: Reply::Received(Vec::new()),
+        receivable: answer.receivable,
         delivered,
     }))
 }

@@ -1,5 +1,6 @@
 //! Counts of messages, asked of partition leaders. They cost no log entry, and hand nothing out.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -31,6 +32,89 @@ impl Router {
         self.counts_attempt(partition, queue, PEEK_LIMIT).await
     }
 
+    /// Counts a queue's messages in several partitions, with one request per node. A partition is missing if its leader
+    /// does not respond at once.
+    pub(crate) async fn peek_each(
+        &self,
+        partitions: &[PartitionId],
+        queue: QueueId,
+    ) -> BTreeMap<PartitionId, Counts> {
+        let mut by_leader: BTreeMap<u64, Vec<PartitionId>> = BTreeMap::new();
+        for &partition in partitions {
+            if let Some(leader) = self.route(partition).and_then(|route| route.leader().node) {
+                by_leader.entry(leader).or_default().push(partition);
+            }
+        }
+        let mut requests = Vec::new();
+        for (leader, led) in &by_leader {
+            requests.push(self.peek_node(*leader, led, queue));
+        }
+        let responses = join_all(requests).await;
+        let mut found = BTreeMap::new();
+        for (led, response) in by_leader.values().zip(responses) {
+            for (partition, counts) in led.iter().zip(response) {
+                found.extend(counts.map(|counts| (*partition, counts)));
+            }
+        }
+        found
+    }
+
+    /// The counts of partitions that one node leads, in the same order. Empty if the node does not respond.
+    async fn peek_node(
+        &self,
+        node: u64,
+        partitions: &[PartitionId],
+        queue: QueueId,
+    ) -> Vec<Option<Counts>> {
+        if node == self.node {
+            return partitions
+                .iter()
+                .map(|partition| self.counts_here(*partition, queue))
+                .collect();
+        }
+        let request = wire::CountsRequest {
+            partition: partitions[0].0,
+            queue: queue.0,
+            by_group: false,
+            partitions: partitions.iter().map(|partition| partition.0).collect(),
+        };
+        let Ok(response) = self.peers.queue_counts(node, request, PEEK_LIMIT).await else {
+            return Vec::new();
+        };
+        if response.partitions.is_empty() {
+            // A node before 0.23.0 counts one partition per request.
+            let peeks = partitions
+                .iter()
+                .map(|partition| self.peek_counts(*partition, queue));
+            return join_all(peeks).await;
+        }
+        response
+            .partitions
+            .into_iter()
+            .map(|partition| partition.counts.map(counts_from_wire))
+            .collect()
+    }
+
+    /// The counts of a partition, if this node leads it and reaches a majority.
+    fn counts_here(&self, partition: PartitionId, queue: QueueId) -> Option<Counts> {
+        let handle = self.partition(partition)?;
+        (handle.leadership().serving && !handle.is_cut_off()).then(|| handle.counts(queue))
+    }
+
+    /// The response to another node's [`Self::peek_each`].
+    pub(crate) fn counts_for_peer(
+        &self,
+        partitions: &[u32],
+        queue: QueueId,
+    ) -> Vec<wire::PartitionCounts> {
+        let counts = partitions.iter().map(|partition| wire::PartitionCounts {
+            counts: self
+                .counts_here(PartitionId(*partition), queue)
+                .map(counts_to_wire),
+        });
+        counts.collect()
+    }
+
     async fn counts_attempt(
         &self,
         partition: PartitionId,
@@ -48,6 +132,7 @@ impl Router {
             partition: partition.0,
             queue: queue.0,
             by_group: false,
+            partitions: Vec::new(),
         };
         let answer = self.peers.queue_counts(leader, request, limit).await;
         match answer.ok()?.result? {
@@ -66,9 +151,9 @@ impl Router {
         if let Some(known) = self.in_flight.known(queue.id, Instant::now()) {
             return known >= limit;
         }
-        let peeks = queue.visited().map(|at| self.peek_counts(at, queue.id));
-        let counts = join_all(peeks).await;
-        let sum = counts.iter().flatten().map(|counts| counts.in_flight).sum();
+        let partitions: Vec<PartitionId> = queue.visited().collect();
+        let counts = self.peek_each(&partitions, queue.id).await;
+        let sum = counts.values().map(|counts| counts.in_flight).sum();
         self.in_flight.update(queue.id, sum);
         sum >= limit
     }

@@ -28,6 +28,7 @@ impl Router {
                 partition: partition.0,
                 queue: queue.0,
                 by_group: true,
+                partitions: Vec::new(),
             };
             let response = self.peers.queue_counts(leader, request, ATTEMPT_LIMIT);
             match response.await.ok()?.result? {

@@ -63,6 +63,8 @@ const ATTEMPT_LIMIT: Duration = Duration::from_secs(10);
 pub struct Routed {
     /// The machine's reply. A receive's messages are in `delivered` instead.
     pub reply: Reply,
+    /// What a probe has found.
+    pub receivable: Option<wire::Receivable>,
     /// The messages of a receive, with their bodies.
     pub delivered: Vec<Delivered>,
     /// Names the receive, to return messages that no client will see.
@@ -260,11 +262,16 @@ impl Router {
                         if found.is_ok() || returned {
                             receive = guard.answered().unwrap_or(receive);
                         }
-                        let Found { reply, delivered } = found?;
+                        let Found {
+                            reply,
+                            receivable,
+                            delivered,
+                        } = found?;
                         if attempts == 1 {
                             self.measure(request, &reply, started);
                         }
                         return Ok(Routed {
+                            receivable,
                             reply,
                             delivered,
                             receive,

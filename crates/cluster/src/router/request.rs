@@ -44,4 +44,17 @@ impl Request {
             forced: false,
         }
     }
+
+    /// A receive that takes no message, and returns when the partition has one or `wait` is over.
+    pub(crate) fn probe(partition: PartitionId, queue: QueueId, wait: Duration) -> Self {
+        let operation = Operation::Receive {
+            max: 0,
+            visibility_timeout_ms: None,
+            attempt_id: None,
+        };
+        Self {
+            wait,
+            ..Self::new(partition, queue, operation)
+        }
+    }
 }

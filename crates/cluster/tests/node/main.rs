@@ -43,3 +43,4 @@ mod tenant_limits;
 mod three_nodes;
 mod time;
 mod two_voters;
+mod waiting_polls;

@@ -118,7 +118,7 @@ async fn short_polls_that_lose_a_race_for_messages_are_not_throttled() {
 async fn a_long_poll_that_cannot_be_parked_is_throttled() {
     let nodes = cluster_with(|settings| settings.limits.parked_polls = 2).await;
     let orders = queue(&nodes[0], "orders", false).await;
-    let polls = join_all((0..3).map(|_| nodes[0].receive(&orders, waiting(2)))).await;
+    let polls = join_all(nodes.iter().map(|node| node.receive(&orders, waiting(2)))).await;
     let errors: Vec<_> = polls.into_iter().filter_map(Result::err).collect();
     assert_eq!(errors, [ReceiveError::Call(CallError::Overloaded)]);
 }

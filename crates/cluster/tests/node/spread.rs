@@ -243,11 +243,14 @@ async fn a_long_poll_fails_if_its_return_is_too_late() {
         }
     };
 
-    // Half of the polls ask the empty partition first, and get the message once the links have recovered.
+    // A poll that loses only the response to a probe gets the message once the links have recovered.
     for number in 0..32 {
+        // Leaves probes at the leaders, which report the message before the poll begins.
+        assert!(router.received(&queue, waiting(1)).await.is_empty());
         // Caches the number of messages in flight, so that the poll's first request is its receive.
         assert!(router.received(&queue, up_to(1)).await.is_empty());
         send(&router, &queue, vec![message(number)]).await;
+        tokio::time::sleep(Duration::from_millis(50)).await;
         let poll = router.receive_until(&queue, waiting(20), pending());
         let ((), polled) = tokio::join!(lose_responses(), poll);
         match polled {

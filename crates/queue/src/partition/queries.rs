@@ -26,6 +26,14 @@ impl Partition {
             .is_some_and(|slice| slice.has_candidate(now))
     }
 
+    /// How many message groups of a FIFO queue could deliver after its last command. `None` for other queues.
+    pub fn ready_groups(&self, queue: QueueId) -> Option<u64> {
+        self.slice(queue)?
+            .by_priority()
+            .map(|messages| messages.ready_groups())
+            .sum()
+    }
+
     /// Whether a receive at `now` with this `ReceiveRequestAttemptId` would repeat the attempt's
     /// answer or be refused. The leader proposes such a receive even if there is no other message.
     pub fn is_repeatable(&self, queue: QueueId, attempt_id: &str, now: u64) -> bool {

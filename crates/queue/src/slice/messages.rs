@@ -148,6 +148,14 @@ impl Messages {
         either!(self, it => it.first_name())
     }
 
+    /// `None` in a standard queue.
+    pub fn ready_groups(&self) -> Option<u64> {
+        match self {
+            Self::Standard(_) => None,
+            Self::Fifo(fifo) => Some(fifo.ready_groups()),
+        }
+    }
+
     pub fn has_visible(&self, now: u64) -> bool {
         either!(self, it => it.has_visible(now))
     }

@@ -4,6 +4,7 @@
 //! The transport only carries them: implementations of [`NodeCalls`] answer them.
 
 use std::future::Future;
+use std::sync::atomic::Ordering;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
@@ -185,8 +186,18 @@ pub enum PeerError {
 }
 
 impl Peers {
+    /// The requests sent since the start: commands for partitions (`forward`), and the other [`NodeCalls`] (`rpc`).
+    pub fn requests_by_kind(&self) -> [(&'static str, u64); 2] {
+        let sent = self.sent();
+        [
+            ("forward", sent.forward.read().requests),
+            ("rpc", sent.calls.load(Ordering::Relaxed)),
+        ]
+    }
+
     fn node_client(&self, node: u64) -> Result<NodeClient<PeerChannel>, PeerError> {
         let channel = self.channel(node).ok_or(PeerError::Unknown(node))?;
+        self.sent().calls.fetch_add(1, Ordering::Relaxed);
         Ok(NodeClient::new(channel)
             .max_decoding_message_size(self.message_bytes_max())
             .max_encoding_message_size(self.message_bytes_max()))

@@ -33,7 +33,7 @@ use super::processes::Processes;
 use super::progress::Progress;
 use super::request_stream::{RequestStream, StreamSettings};
 use super::route::PeerRoute;
-use super::stats::{StreamCounters, StreamStats};
+use super::stats::RequestCounters;
 use crate::config::MESSAGE_BYTES_MAX;
 
 /// How often an idle connection for forwarded requests is probed, and how long the probe may take: a
@@ -64,7 +64,7 @@ struct Shared {
     known: Mutex<BTreeMap<u64, Peer>>,
     processes: Mutex<Processes>,
     inbound_streams: InboundStreams,
-    forwarded: StreamCounters,
+    sent: RequestCounters,
     relay_permits: Arc<Semaphore>,
     listener: OnceLock<mpsc::Sender<BoxedStream>>,
     message_bytes_max: AtomicUsize,
@@ -170,7 +170,7 @@ impl Peers {
             known: Mutex::default(),
             processes: Mutex::default(),
             inbound_streams: InboundStreams::default(),
-            forwarded: StreamCounters::default(),
+            sent: RequestCounters::default(),
             relay_permits: Arc::new(Semaphore::new(RELAYED_MAX)),
             listener: OnceLock::new(),
             message_bytes_max: AtomicUsize::new(MESSAGE_BYTES_MAX),
@@ -406,7 +406,7 @@ impl Peers {
         let mut known = self.lock();
         let peer = known.get_mut(&node)?;
         let stream = peer.forward.get_or_insert_with(|| {
-            let counters = self.0.forwarded.clone();
+            let counters = self.0.sent.forward.clone();
             let destination = self.destination(node);
             let (stream, task) = RequestStream::new(
                 node,
@@ -434,9 +434,9 @@ impl Peers {
         &self.0.supervisor
     }
 
-    /// What was sent over streams of commands.
-    pub(crate) fn forwarded(&self) -> StreamStats {
-        self.0.forwarded.read()
+    /// Counts the requests that are not Raft's.
+    pub(super) fn sent(&self) -> &RequestCounters {
+        &self.0.sent
     }
 
     fn downgrade(&self) -> Weak<Shared> {

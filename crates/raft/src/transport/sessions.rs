@@ -145,7 +145,7 @@ impl Sessions {
         TransportStats {
             control: self.0.control.read(),
             append: self.0.append.read(),
-            forward: self.0.peers.forwarded(),
+            forward: self.0.peers.sent().forward.read(),
         }
     }
 

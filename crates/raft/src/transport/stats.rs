@@ -25,6 +25,15 @@ pub struct StreamStats {
     pub requests: u64,
 }
 
+/// The counters of the requests that are not Raft's.
+#[derive(Default)]
+pub struct RequestCounters {
+    /// The streams of commands.
+    pub forward: StreamCounters,
+    /// The gRPC calls of the node service.
+    pub calls: AtomicU64,
+}
+
 /// The counters of the streams of one kind. Clones count together.
 #[derive(Clone, Default)]
 pub struct StreamCounters(Arc<Counters>);

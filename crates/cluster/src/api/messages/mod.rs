@@ -1,6 +1,7 @@
 //! Messages of a queue, for the gateway: send, receive, delete, change visibility, count.
 
 mod empty_receive;
+mod long_poll;
 mod partition_receive;
 mod pending_receive;
 mod receipt_handles;

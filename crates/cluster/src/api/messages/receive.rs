@@ -1,11 +1,10 @@
 //! Receives from one queue, over all partitions that may hold messages of it.
 //!
-//! With one partition its leader does everything: it answers, or parks a receive that waits.
+//! A long poll waits in this process until it may go to a partition (`long_poll.rs`).
 //!
-//! With several, the partitions are asked in a random order, so that none is passed over for long. The first
-//! is asked for all messages that are wanted. What is missing then comes from others that have some now. If
-//! none has any and the receive may wait, each partition is probed, and answers when it has a message.
-//! A short poll waits in that way too, briefly, if messages lack only the delivery turn.
+//! A short poll visits the partitions in a random order, so that none is passed over for long. It requests all its
+//! messages from the first. What is missing then comes from others that have some now. A short poll waits briefly
+//! if messages lack only the delivery turn.
 //!
 //! All messages that were handed out and are not returned to the caller go back to their queue, uncounted:
 //! from a grant that came late, from an answer that was too slow, or because the caller has gone.
@@ -14,12 +13,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use futures_util::future::{join_all, select_all};
+use futures_util::future::select_all;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::QueueRecord;
-use hikyaku_queue::{
-    Counts, Descriptor, Operation, PartitionId, QueueKind, RECEIVE_BYTES, SQS_BATCH_SIZE,
-};
+use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueKind, RECEIVE_BYTES, SQS_BATCH_SIZE};
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::pending_receive::{PartitionAnswer, PendingReceive};
@@ -35,20 +32,14 @@ const ANSWER_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// How long other partitions may take to add messages to those that the receive has: their visibility timeout
 /// is running.
-const FILL_TIMEOUT: Duration = Duration::from_millis(500);
+pub(super) const FILL_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// How long a short poll waits for the delivery turn to reach a partition with messages.
 const TURN_TIMEOUT: Duration = Duration::from_millis(300);
 
-/// How many partitions led on other nodes are asked for more messages. Each costs a request, and a receive
+/// How many partitions led on other nodes are asked for more messages. Each may cost a request, and a receive
 /// may return less than it could.
 const FILLED_FROM_ELSEWHERE: usize = 8;
-
-/// The pause before a partition is probed again that had a message, but none for this receive.
-const POLL_PAUSE: Duration = Duration::from_millis(20);
-
-/// How much longer than requested a receive waits for partitions that have not answered.
-const GRACE: Duration = Duration::from_secs(1);
 
 /// The most bytes of a large batch from one partition, which chooses its messages by estimated sizes.
 const LARGE_BATCH_BYTES_MAX: usize = 16 << 20;
@@ -75,15 +66,9 @@ impl Node {
     ) -> Result<bool, CallError> {
         let (queue, until) = (&queue.descriptor, Instant::now() + wait);
         let probes = queue.visited().map(|partition| {
-            let probe = Operation::Receive {
-                max: 0,
-                visibility_timeout_ms: None,
-                attempt_id: None,
-            };
             let request = Request {
                 descriptor_version: queue.version,
-                wait,
-                ..Request::new(partition, queue.id, probe)
+                ..Request::probe(partition, queue.id, wait)
             };
             Box::pin(async move { self.router().call(&request).await })
         });
@@ -181,7 +166,10 @@ impl Receive<'_> {
         &self,
         partitions: Vec<PartitionId>,
     ) -> Result<Vec<Delivered>, ReceiveError> {
-        if !self.wait_for_in_flight_room().await {
+        let is_long_poll = !self.request.wait.is_zero();
+        // The polls of an idle queue add no message to those in flight.
+        let is_idle = is_long_poll && self.node.wait_lists().of(self.queue).is_idle();
+        if !is_idle && !self.wait_for_in_flight_room().await {
             return match self.queue.kind {
                 QueueKind::Standard => Err(ReceiveError::OverInFlightLimit),
                 QueueKind::Fifo { .. } => Ok(Vec::new()),
@@ -192,8 +180,13 @@ impl Receive<'_> {
             (QueueKind::Fifo { .. }, Some(attempt)) => {
                 self.receive_attempt(partitions, attempt).await
             }
+            (QueueKind::Standard | QueueKind::Fifo { .. }, _) if is_long_poll => {
+                let mut pending = PendingReceive::new(self.node.router());
+                self.wait_at_several(&mut pending, None).await;
+                pending.finish()
+            }
             (QueueKind::Standard | QueueKind::Fifo { .. }, _) => {
-                self.receive_from_several(partitions).await
+                Box::pin(self.receive_from_several(partitions)).await
             }
         }
     }
@@ -203,13 +196,23 @@ impl Receive<'_> {
         partition: PartitionId,
     ) -> Result<Vec<Delivered>, ReceiveError> {
         let mut pending = PendingReceive::new(self.node.router());
-        let answer = self
-            .receive_with_memory(partition, self.request.max, self.left(), self.attempt_id())
+        if self.request.wait.is_zero() {
+            // Boxed, because it would enlarge the future of every waiting poll.
+            let answer = Box::pin(self.receive_with_memory(
+                partition,
+                self.request.max,
+                Duration::ZERO,
+                self.attempt_id(),
+            ))
             .await;
-        pending.add(answer);
+            pending.add(answer);
+        } else {
+            self.wait_at_one(&mut pending, partition).await;
+        }
         pending.finish()
     }
 
+    /// A short poll.
     async fn receive_from_several(
         &self,
         partitions: Vec<PartitionId>,
@@ -236,16 +239,10 @@ impl Receive<'_> {
         if turns.is_none() || pending.is_empty() {
             self.fill(&mut pending, others).await;
         }
-        if pending.is_empty() && !pending.cannot_continue() && self.until > Instant::now() {
-            self.wait_for_messages(&mut pending, &partitions, None)
-                .await;
-        } else if pending.is_empty()
-            && !pending.cannot_continue()
-            && self.awaits_turn(&partitions).await
-        {
+        if pending.is_empty() && !pending.cannot_continue() && self.awaits_turn(&partitions).await {
             let until = Instant::now() + TURN_TIMEOUT;
             Receive { until, ..*self }
-                .wait_for_messages(&mut pending, &partitions, None)
+                .wait_at_several(&mut pending, None)
                 .await;
         }
         let delivered = pending.finish()?;
@@ -257,18 +254,16 @@ impl Receive<'_> {
 
     /// Whether a short poll has missed messages that lack only the delivery turn.
     async fn awaits_turn(&self, partitions: &[PartitionId]) -> bool {
-        if !self.request.wait.is_zero() || !self.queue.takes_turns() {
+        if !self.queue.takes_turns() {
             return false;
         }
-        let peeks = partitions
-            .iter()
-            .map(|partition| self.node.router().peek_counts(*partition, self.queue.id));
+        let each = self
+            .node
+            .router()
+            .peek_each(partitions, self.queue.id)
+            .await;
         let mut total = Counts::default();
-        join_all(peeks)
-            .await
-            .into_iter()
-            .flatten()
-            .for_each(|counts| total.add(counts));
+        each.into_values().for_each(|counts| total.add(counts));
         total.share_limits(self.queue);
         total.receivable() > 0 && !self.queue.paused.queue
     }
@@ -285,72 +280,26 @@ impl Receive<'_> {
             .into_iter();
         while self.missing(pending) > 0 && partitions_left.len() > 0 {
             let missing = self.missing(pending);
-            // Each partition could fill the bytes of a large batch by itself, and only one has the turn.
-            let at_once = if missing > usize::from(SQS_BATCH_SIZE) || self.queue.takes_turns() {
-                1
-            } else {
-                missing
-            };
+            let at_once = self.partitions_at_once(missing);
             let chosen: Vec<PartitionId> = partitions_left.by_ref().take(at_once).collect();
             let requests = chosen.iter().zip(shares(missing, chosen.len()));
-            let mut requests: FuturesUnordered<_> = requests
+            let requests: FuturesUnordered<_> = requests
                 .map(|(partition, share)| self.receive_now(*partition, share, None))
                 .collect();
-            loop {
-                // Requests that are dropped here return their messages.
-                let answer = match ends {
-                    Some(ends) => match timeout_at(ends, requests.next()).await {
-                        Ok(answer) => answer,
-                        Err(_) => return,
-                    },
-                    None => requests.next().await,
-                };
-                let Some(answer) = answer else { break };
-                pending.add(answer);
-                if !pending.is_empty() {
-                    ends.get_or_insert_with(|| Instant::now() + FILL_TIMEOUT);
-                }
+            if !gather(pending, requests, &mut ends).await {
+                return;
             }
         }
     }
 
-    /// Probes every partition until one has a message, and receives it there. Only one partition is asked to
-    /// hand out at a time: if this node failed, the messages of a second one would stay hidden until their
-    /// visibility timeout.
-    pub(super) async fn wait_for_messages(
-        &self,
-        pending: &mut PendingReceive<'_>,
-        partitions: &[PartitionId],
-        attempt: Option<&str>,
-    ) {
-        let probes = partitions
-            .iter()
-            .map(|partition| self.probe(*partition, Duration::ZERO));
-        let mut probes: FuturesUnordered<_> = probes.collect();
-        while pending.is_empty() && !pending.cannot_continue() {
-            let answer = match timeout_at(self.until + GRACE, probes.next()).await {
-                Ok(Some(Ok(partition))) if !self.left().is_zero() => {
-                    probes.push(self.probe(partition, POLL_PAUSE));
-                    self.receive_now(partition, self.request.max, attempt).await
-                }
-                Ok(Some(Ok(_))) => Ok(PartitionAnswer::Empty),
-                Ok(Some(Err(error))) => Err(error),
-                Ok(None) | Err(_) => return,
-            };
-            pending.add(answer);
+    /// From how many partitions the missing messages are requested concurrently.
+    pub(super) fn partitions_at_once(&self, missing: usize) -> usize {
+        // Each partition could fill the bytes of a large batch by itself, and only one has the turn.
+        if missing > usize::from(SQS_BATCH_SIZE) || self.queue.takes_turns() {
+            1
+        } else {
+            missing
         }
-    }
-
-    /// Returns when the partition has a message, or the wait is over.
-    async fn probe(
-        &self,
-        partition: PartitionId,
-        pause: Duration,
-    ) -> Result<PartitionId, CallError> {
-        tokio::time::sleep(pause.min(self.left())).await;
-        self.receive_with_memory(partition, 0, self.left(), None)
-            .await?;
-        Ok(partition)
     }
 
     /// The partitions that have a receivable message, in the same order. A leader that is slow to answer is
@@ -362,15 +311,18 @@ impl Receive<'_> {
     ) -> Vec<PartitionId> {
         let router = self.node.router();
         let mut elsewhere = 0;
-        let asked = partitions.iter().filter(|partition| {
-            elsewhere += usize::from(!router.leads(**partition));
-            !fills_up || router.leads(**partition) || elsewhere <= FILLED_FROM_ELSEWHERE
+        let mut asked = partitions.to_vec();
+        asked.retain(|partition| {
+            elsewhere += usize::from(!router.leads(*partition));
+            !fills_up || router.leads(*partition) || elsewhere <= FILLED_FROM_ELSEWHERE
         });
-        let peeks = asked.map(|partition| async {
-            let counts = router.peek_counts(*partition, self.queue.id).await?;
-            (counts.receivable() > 0).then_some(*partition)
+        let counts = router.peek_each(&asked, self.queue.id).await;
+        asked.retain(|partition| {
+            counts
+                .get(partition)
+                .is_some_and(|counts| counts.receivable() > 0)
         });
-        join_all(peeks).await.into_iter().flatten().collect()
+        asked
     }
 
     /// Receives without waiting for messages. The answer has a time limit too.
@@ -399,7 +351,7 @@ impl Receive<'_> {
     }
 
     /// The partitions in random order. Those without a known leader come last.
-    fn in_random_order(&self, mut partitions: Vec<PartitionId>) -> Vec<PartitionId> {
+    pub(super) fn in_random_order(&self, mut partitions: Vec<PartitionId>) -> Vec<PartitionId> {
         let mut drawn = self.node.entropy().draw_u128();
         for last in (1..partitions.len()).rev() {
             let places = last as u128 + 1;
@@ -410,7 +362,7 @@ impl Receive<'_> {
         partitions
     }
 
-    fn missing(&self, pending: &PendingReceive<'_>) -> usize {
+    pub(super) fn missing(&self, pending: &PendingReceive<'_>) -> usize {
         let max = match self.request.max {
             max if max > SQS_BATCH_SIZE && pending.bytes() >= RECEIVE_BYTES => SQS_BATCH_SIZE,
             max => max,
@@ -418,12 +370,35 @@ impl Receive<'_> {
         usize::from(max).saturating_sub(pending.len())
     }
 
-    fn left(&self) -> Duration {
+    pub(super) fn left(&self) -> Duration {
         self.until.saturating_duration_since(Instant::now())
     }
 
-    fn attempt_id(&self) -> Option<&str> {
+    pub(super) fn attempt_id(&self) -> Option<&str> {
         self.request.attempt_id.as_deref()
+    }
+}
+
+/// Adds the responses of concurrent receives until `ends`, which the first message sets. Returns whether all responded.
+pub(super) async fn gather(
+    pending: &mut PendingReceive<'_>,
+    mut requests: FuturesUnordered<impl Future<Output = Result<PartitionAnswer, CallError>>>,
+    ends: &mut Option<Instant>,
+) -> bool {
+    loop {
+        // Requests that are dropped here return their messages.
+        let answer = match *ends {
+            Some(ends) => match timeout_at(ends, requests.next()).await {
+                Ok(answer) => answer,
+                Err(_) => return false,
+            },
+            None => requests.next().await,
+        };
+        let Some(answer) = answer else { return true };
+        pending.add(answer);
+        if !pending.is_empty() {
+            ends.get_or_insert_with(|| Instant::now() + FILL_TIMEOUT);
+        }
     }
 }
 

@@ -44,9 +44,8 @@ impl Receive<'_> {
                 return Err(error.into());
             }
             for partition in self.with_messages(&partitions, false).await {
-                let answer = self
-                    .receive_now(partition, self.request.max, Some(attempt))
-                    .await;
+                let answer =
+                    Box::pin(self.receive_now(partition, self.request.max, Some(attempt))).await;
                 pending.add(answer);
                 if !pending.is_empty() || pending.cannot_continue() {
                     break;
@@ -54,8 +53,7 @@ impl Receive<'_> {
             }
         }
         if pending.is_empty() && !pending.cannot_continue() && self.until > Instant::now() {
-            self.wait_for_messages(&mut pending, &partitions, Some(attempt))
-                .await;
+            self.wait_at_several(&mut pending, Some(attempt)).await;
         }
         pending.finish()
     }

@@ -311,14 +311,14 @@ impl LeaderTask {
     fn admit_probe(&mut self, call: Call) {
         let now_ms = self.now_ms();
         let queue = call.command.queue;
-        let (gone, candidate) = self.group.with_machine(|machine| {
-            let machine = &machine.0;
-            (machine.is_gone(queue), machine.has_candidate(queue, now_ms))
-        });
-        if gone {
+        if self.group.with_machine(|machine| machine.0.is_gone(queue)) {
             call.answer(Reply::QueueGone, now_ms);
-        } else if candidate {
-            call.answer_empty(now_ms);
+        } else if let Some(messages) = self.candidates(queue, now_ms) {
+            // A notified process sends a probe without a wait if it has no poll for the messages.
+            if call.wait_until.is_none() {
+                self.grant(queue, now_ms);
+            }
+            call.answer_probe(self.share_of_probe(queue, messages, 1), now_ms);
         } else {
             self.park_or_answer(call, now_ms);
         }

@@ -90,6 +90,7 @@ impl LeaderTask {
                 let unconfirmed = (!self.is_cancelled(&call)).then_some(unconfirmed);
                 let reply = Reply::Received(Vec::new());
                 call.finish(Ok(Answered {
+                    receivable: None,
                     reply,
                     unconfirmed,
                     contention: Contention::default(),
@@ -113,6 +114,7 @@ impl LeaderTask {
         }
         let contention = self.pending_deliveries.contention(call.command.queue);
         call.finish(Ok(Answered {
+            receivable: None,
             reply: Reply::Received(Vec::new()),
             unconfirmed: None,
             contention,

@@ -1,5 +1,6 @@
 //! Wakes parked polls when their queue has something to hand out.
 
+use hikyaku_proto::node::Receivable;
 use hikyaku_queue::{Operation, QueueId};
 
 use super::LeaderTask;
@@ -38,6 +39,7 @@ impl LeaderTask {
         let is_at_limit = self
             .group
             .with_machine(|machine| machine.0.held(queue, now_ms) > 0);
+        let parked = self.long_polls.waiting(queue);
         let mut told = 0;
         while told < receivable
             && (!is_at_limit || (self.long_polls.granting(queue) as u64) < receivable)
@@ -45,7 +47,7 @@ impl LeaderTask {
         {
             if call.is_probe() {
                 told += 1;
-                call.answer_empty(now_ms);
+                call.answer_probe(self.share_of_probe(queue, receivable, parked), now_ms);
                 self.long_polls.notified(queue);
             } else {
                 self.enqueue(call);
@@ -54,6 +56,24 @@ impl LeaderTask {
         if told > 0 && self.long_polls.has_queue(queue) {
             self.long_polls
                 .notify_again(queue, now_ms + NOTIFY_AGAIN_MS);
+        }
+    }
+
+    /// The response to one of so many `probes`, which share the receivable messages.
+    pub(super) fn share_of_probe(
+        &self,
+        queue: QueueId,
+        messages: u64,
+        probes: usize,
+    ) -> Receivable {
+        let groups = self
+            .group
+            .with_machine(|machine| machine.0.ready_groups(queue));
+        let share = |total: u64| u32::try_from(total.div_ceil(probes as u64)).unwrap_or(u32::MAX);
+        Receivable {
+            messages: share(messages),
+            receives: share(groups.unwrap_or(messages).max(1)),
+            has_other_polls: self.long_polls.has_waiting(queue),
         }
     }
 

@@ -419,6 +419,11 @@ impl Fifo {
         (in_flight, self.delayed_messages - passed + backing_off)
     }
 
+    /// How many groups were ready at the last advance.
+    pub fn ready_groups(&self) -> u64 {
+        self.turns.len() as u64
+    }
+
     /// Whether a group is ready at `now`, which may be ahead of the last advance.
     pub fn has_visible(&self, now: u64) -> bool {
         self.turns.len() > 0 || self.became_ready(now).next().is_some()

@@ -1,0 +1,411 @@
+//! The polls of one queue that wait in this process for a permit to receive.
+//!
+//! No poll waits while a permit is available. A poll that is dropped passes its permit on.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hikyaku_queue::{PartitionId, QueueId};
+use hikyaku_tasks::Mutex;
+use tokio::sync::{Notify, oneshot};
+use tokio::time::Instant;
+
+use super::credit::Credit;
+use super::offers::{Claim, Offer, Offers};
+use crate::consumer::Consumer;
+
+/// A poll that expires sooner is passed over, because its receive would soon have to be replaced.
+const REMAINING_WAIT_MIN: Duration = Duration::from_secs(1);
+
+/// A queue is idle when its polls have received nothing for so long.
+const IDLE_AFTER: Duration = Duration::from_secs(2);
+
+/// How long a list and its probes outlast the last poll, so that they serve the consumer's next poll.
+const UNUSED_AFTER: Duration = Duration::from_secs(10);
+
+/// The waiting polls of one queue with one set of partitions.
+pub struct WaitList {
+    pub(super) queue: QueueId,
+    pub(super) descriptor_version: u64,
+    pub(super) partitions: Vec<PartitionId>,
+    state: Mutex<State>,
+    poll_arrived: Notify,
+    /// One for each partition.
+    offer_exhausted: Vec<Notify>,
+    /// Ends the probes.
+    pub(super) closed: Notify,
+    /// Held by an expired poll while it checks that the queue is empty, so that other polls can use the result.
+    pub empty_check: tokio::sync::Mutex<()>,
+}
+
+struct State {
+    polls: BTreeMap<PollKey, Poll>,
+    next_ticket: u64,
+    supply: Supply,
+    /// The permits that polls hold.
+    permits: usize,
+    used_at: Instant,
+    delivered_at: Option<Instant>,
+    /// The latest time at which the leaders had no message.
+    empty_at: Option<Instant>,
+}
+
+/// The end of a poll's wait, and a unique number.
+type PollKey = (Instant, u64);
+
+struct Poll {
+    max: u16,
+    consumer: Option<Consumer>,
+    sender: oneshot::Sender<Claim>,
+}
+
+/// The source of permits.
+enum Supply {
+    Credit(Credit),
+    Offers(Offers),
+}
+
+/// A poll's place in the list. Dropping it removes the poll.
+pub struct Waiting<'a> {
+    list: &'a WaitList,
+    key: PollKey,
+    receiver: oneshot::Receiver<Claim>,
+}
+
+/// The permission to send one receive to a partition.
+pub struct Permit<'a> {
+    list: &'a WaitList,
+    claim: Claim,
+    outcome: Outcome,
+}
+
+/// How the receive of a permit ended.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub enum Outcome {
+    /// It returned messages.
+    Delivered,
+    /// The leader had no message.
+    Empty,
+    /// It returned an error.
+    Failed,
+    /// It was not sent, or was dropped.
+    Cancelled,
+}
+
+impl WaitList {
+    pub(super) fn new(
+        queue: QueueId,
+        descriptor_version: u64,
+        partitions: Vec<PartitionId>,
+    ) -> Self {
+        let supply = match partitions.len() {
+            1 => Supply::Credit(Credit::default()),
+            several => Supply::Offers(Offers::new(several)),
+        };
+        Self {
+            queue,
+            descriptor_version,
+            offer_exhausted: partitions.iter().map(|_| Notify::new()).collect(),
+            partitions,
+            state: Mutex::new(State {
+                polls: BTreeMap::new(),
+                next_ticket: 0,
+                supply,
+                permits: 0,
+                used_at: Instant::now(),
+                delivered_at: None,
+                empty_at: None,
+            }),
+            poll_arrived: Notify::new(),
+            closed: Notify::new(),
+            empty_check: tokio::sync::Mutex::new(()),
+        }
+    }
+
+    /// Returns a permit for up to `max` messages, or else adds a poll that expires at `until`.
+    pub fn join(
+        &self,
+        max: u16,
+        until: Instant,
+        consumer: Option<&Consumer>,
+    ) -> Result<Permit<'_>, Waiting<'_>> {
+        let mut state = self.state.lock();
+        self.poll_arrived.notify_waiters();
+        if let Some(claim) = self.claim(&mut state, max) {
+            return Ok(self.permit(claim));
+        }
+        state.next_ticket += 1;
+        let key = (until, state.next_ticket);
+        let (sender, receiver) = oneshot::channel();
+        let consumer = consumer.cloned();
+        state.polls.insert(
+            key,
+            Poll {
+                max,
+                consumer,
+                sender,
+            },
+        );
+        Err(Waiting {
+            list: self,
+            key,
+            receiver,
+        })
+    }
+
+    /// A permit for up to `max` messages that no waiting poll needs.
+    pub fn spare_permit(&self, max: u16) -> Option<Permit<'_>> {
+        let claim = self.claim(&mut self.state.lock(), max)?;
+        Some(self.permit(claim))
+    }
+
+    /// Whether polls wait, and none has received a message lately.
+    pub fn is_idle(&self) -> bool {
+        let state = self.state.lock();
+        !state.polls.is_empty()
+            && state
+                .delivered_at
+                .is_none_or(|at| at.elapsed() > IDLE_AFTER)
+    }
+
+    /// Whether the leaders had no message at some time after `start`.
+    pub fn was_empty_after(&self, start: Instant) -> bool {
+        self.state.lock().empty_at.is_some_and(|at| at > start)
+    }
+
+    /// Records that the leaders had no message.
+    pub fn note_empty(&self, at: Instant) {
+        let mut state = self.state.lock();
+        state.empty_at = state.empty_at.max(Some(at));
+    }
+
+    pub(super) fn note_use(&self) {
+        self.state.lock().used_at = Instant::now();
+    }
+
+    pub(super) fn is_unused(&self) -> bool {
+        let state = self.state.lock();
+        state.polls.is_empty() && state.permits == 0 && state.used_at.elapsed() > UNUSED_AFTER
+    }
+
+    /// The consumer of each waiting poll.
+    pub(super) fn consumers(&self) -> Vec<Consumer> {
+        let state = self.state.lock();
+        state
+            .polls
+            .values()
+            .filter_map(|poll| poll.consumer.clone())
+            .collect()
+    }
+
+    /// Offers a partition's messages to at most `receives` polls. Returns whether a poll was waiting.
+    pub(super) fn offer(&self, index: usize, messages: u32, receives: u32) -> bool {
+        let mut state = self.state.lock();
+        let has_polls = !state.polls.is_empty();
+        if let Supply::Offers(offers) = &mut state.supply {
+            offers.set(index, messages, receives);
+        }
+        self.issue_permits(&mut state);
+        has_polls
+    }
+
+    /// What remains of a partition's offer.
+    pub(super) fn offer_of(&self, index: usize) -> Offer {
+        match &self.state.lock().supply {
+            Supply::Offers(offers) => offers.get(index),
+            Supply::Credit(_) => Offer::default(),
+        }
+    }
+
+    /// Waits until a partition's offer is exhausted, and at most `claims_max` of its receives are in progress.
+    pub(super) async fn exhausted(&self, index: usize, claims_max: usize) {
+        loop {
+            let offer = self.offer_of(index);
+            if offer.is_exhausted() && offer.claims <= claims_max {
+                return;
+            }
+            self.offer_exhausted[index].notified().await;
+        }
+    }
+
+    /// Completes if a poll waits, or when the next poll arrives.
+    pub(super) async fn polled(&self) {
+        let arrived = self.poll_arrived.notified();
+        let has_polls = !self.state.lock().polls.is_empty();
+        if !has_polls {
+            arrived.await;
+        }
+    }
+
+    fn permit(&self, claim: Claim) -> Permit<'_> {
+        Permit {
+            list: self,
+            claim,
+            outcome: Outcome::Cancelled,
+        }
+    }
+
+    fn claim(&self, state: &mut State, max: u16) -> Option<Claim> {
+        let claim = match &mut state.supply {
+            Supply::Credit(credit) => credit.take().then_some(Claim {
+                index: 0,
+                messages: max,
+            })?,
+            Supply::Offers(offers) => {
+                let claim = offers.claim(max)?;
+                self.notify_if_exhausted(offers, claim.index);
+                claim
+            }
+        };
+        state.permits += 1;
+        Some(claim)
+    }
+
+    fn notify_if_exhausted(&self, offers: &Offers, index: usize) {
+        if offers.get(index).is_exhausted() {
+            self.offer_exhausted[index].notify_one();
+        }
+    }
+
+    fn issue_permits(&self, state: &mut State) {
+        while let Some((key, max)) = state.next_poll()
+            && let Some(claim) = self.claim(state, max)
+        {
+            let poll = state.polls.remove(&key).expect("the poll was just found");
+            // A poll leaves the list before it drops its receiver.
+            poll.sender.send(claim).ok();
+        }
+    }
+
+    fn release(&self, claim: Claim, outcome: Outcome) {
+        let state = &mut *self.state.lock();
+        let now = Instant::now();
+        state.permits -= 1;
+        state.used_at = now;
+        if outcome == Outcome::Delivered {
+            state.delivered_at = Some(now);
+        }
+        match &mut state.supply {
+            Supply::Credit(credit) => {
+                credit.release();
+                match outcome {
+                    // An error, such as that of a deleted queue, has to reach all polls quickly too.
+                    Outcome::Delivered | Outcome::Failed => credit.grow(state.polls.len()),
+                    Outcome::Empty => {
+                        credit.shrink();
+                        state.empty_at = Some(now);
+                    }
+                    Outcome::Cancelled => {}
+                }
+            }
+            Supply::Offers(offers) => {
+                offers.release(claim, outcome == Outcome::Delivered);
+                self.notify_if_exhausted(offers, claim.index);
+            }
+        }
+        self.issue_permits(state);
+    }
+}
+
+impl State {
+    /// The poll that gets the next permit, and its most messages.
+    ///
+    /// Polls are served in the order of their expiry. The credit of an empty queue goes to the poll that expires last,
+    /// because otherwise each idle poll would end at the leader.
+    fn next_poll(&self) -> Option<(PollKey, u16)> {
+        let last = self.polls.last_key_value()?;
+        let first = match self.supply {
+            Supply::Offers(_) => self.polls.first_key_value(),
+            Supply::Credit(_) if self.delivered_at > self.empty_at => {
+                let earliest: PollKey = (Instant::now() + REMAINING_WAIT_MIN, 0);
+                self.polls.range(earliest..).next()
+            }
+            Supply::Credit(_) => None,
+        };
+        let (key, poll) = first.unwrap_or(last);
+        Some((*key, poll.max))
+    }
+}
+
+impl<'a> Waiting<'a> {
+    /// Waits for a permit. `None` when the poll has expired.
+    pub async fn permit(mut self) -> Option<Permit<'a>> {
+        let (until, _) = self.key;
+        let claim = tokio::time::timeout_at(until, &mut self.receiver).await;
+        let permit = self.list.permit(claim.ok()?.ok()?);
+        (Instant::now() < until).then_some(permit)
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        let mut state = self.list.state.lock();
+        state.polls.remove(&self.key);
+        state.used_at = Instant::now();
+        drop(state);
+        if let Ok(claim) = self.receiver.try_recv() {
+            self.list.release(claim, Outcome::Cancelled);
+        }
+    }
+}
+
+impl Permit<'_> {
+    /// The partition to receive from.
+    pub fn partition(&self) -> PartitionId {
+        self.list.partitions[self.claim.index]
+    }
+
+    /// The messages that the receive can expect.
+    pub fn messages(&self) -> u16 {
+        self.claim.messages
+    }
+
+    /// Returns the permit after its receive.
+    pub fn finish(mut self, outcome: Outcome) {
+        self.outcome = outcome;
+        drop(self);
+    }
+}
+
+impl Drop for Permit<'_> {
+    fn drop(&mut self) {
+        self.list.release(self.claim, self.outcome);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn list(partitions: u32) -> WaitList {
+        WaitList::new(QueueId(1), 1, (0..partitions).map(PartitionId).collect())
+    }
+
+    fn waiting(list: &WaitList, seconds: u64) -> Waiting<'_> {
+        let until = Instant::now() + Duration::from_secs(seconds);
+        list.join(10, until, None)
+            .err()
+            .expect("there is no permit")
+    }
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn idle_credit_goes_to_the_latest_poll_and_a_dropped_poll_passes_it_on() {
+        let list = list(1);
+        let [first, _second] = [(); 2].map(|()| list.spare_permit(10).unwrap());
+        let [early, middle, late] = [5, 10, 20].map(|seconds| waiting(&list, seconds));
+        first.finish(Outcome::Empty);
+        drop(late);
+        assert!(early.permit().await.is_none());
+        assert!(middle.permit().await.is_some());
+    }
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn an_offer_wakes_only_the_polls_that_it_can_serve() {
+        let list = list(2);
+        let [first, second, third] = [(); 3].map(|()| waiting(&list, 20));
+        assert!(list.offer(1, 11, 11));
+        assert_eq!(first.permit().await.unwrap().partition(), PartitionId(1));
+        assert_eq!(second.permit().await.unwrap().messages(), 1);
+        assert!(third.permit().await.is_none());
+    }
+}

@@ -1,0 +1,106 @@
+//! The wait lists of all queues that are polled in this process, and the task that serves them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use futures_util::StreamExt;
+use futures_util::future::join;
+use futures_util::stream::FuturesUnordered;
+use hikyaku_queue::{Descriptor, PartitionId, QueueId};
+use hikyaku_raft::until_tick;
+use hikyaku_tasks::Mutex;
+use tokio::sync::Notify;
+
+use super::probes::probe_partitions;
+use super::reports::{REPORT_INTERVAL, Reporter};
+use super::wait_list::WaitList;
+use crate::metadata::cluster_view::ClusterView;
+use crate::router::Router;
+
+/// The wait lists of this process.
+#[derive(Default)]
+pub struct WaitLists {
+    state: Mutex<State>,
+    has_unprobed: Notify,
+}
+
+#[derive(Default)]
+struct State {
+    /// A queue gets a new list when its partitions change.
+    lists: BTreeMap<(QueueId, Vec<PartitionId>), Arc<WaitList>>,
+    /// The lists whose probes have yet to start.
+    unprobed: Vec<Arc<WaitList>>,
+}
+
+impl WaitLists {
+    /// The list of a queue. A poll has to join it at once, because an unused list is closed.
+    pub fn of(&self, queue: &Descriptor) -> Arc<WaitList> {
+        let key = (queue.id, queue.visited().collect::<Vec<_>>());
+        let mut state = self.state.lock();
+        if let Some(list) = state.lists.get(&key) {
+            list.note_use();
+            return Arc::clone(list);
+        }
+        let list = Arc::new(WaitList::new(queue.id, queue.version, key.1.clone()));
+        state.lists.insert(key, Arc::clone(&list));
+        if list.partitions.len() > 1 {
+            state.unprobed.push(Arc::clone(&list));
+            self.has_unprobed.notify_one();
+        }
+        list
+    }
+
+    /// Runs the probes, reports the waiting polls and closes unused lists, until it is dropped.
+    pub async fn run(self: Arc<Self>, view: Arc<ClusterView>) {
+        self.mark_all_unprobed();
+        join(self.run_probes(&view.router), self.maintain(&view)).await;
+    }
+
+    /// A restart of the task has dropped all probes.
+    fn mark_all_unprobed(&self) {
+        let state = &mut *self.state.lock();
+        let spread = state
+            .lists
+            .values()
+            .filter(|list| list.partitions.len() > 1);
+        state.unprobed = spread.cloned().collect();
+    }
+
+    async fn run_probes(&self, router: &Router) {
+        let mut probes = FuturesUnordered::new();
+        loop {
+            let unprobed = std::mem::take(&mut self.state.lock().unprobed);
+            for list in unprobed {
+                probes.push(probe_partitions(router, list));
+            }
+            tokio::select! {
+                biased;
+                () = self.has_unprobed.notified() => {}
+                Some(()) = probes.next() => {}
+            }
+        }
+    }
+
+    async fn maintain(&self, view: &ClusterView) {
+        let mut reporter = Reporter::default();
+        loop {
+            tokio::time::sleep(until_tick(REPORT_INTERVAL)).await;
+            view.consumption.expire_waiting_polls();
+            let lists = self.close_unused();
+            reporter.report(view, &lists).await;
+        }
+    }
+
+    /// Returns the lists that remain.
+    fn close_unused(&self) -> Vec<Arc<WaitList>> {
+        let mut state = self.state.lock();
+        state.lists.retain(|_, list| {
+            let is_unused = list.is_unused();
+            if is_unused {
+                list.closed.notify_one();
+            }
+            !is_unused
+        });
+        state.lists.values().cloned().collect()
+    }
+}

@@ -1,0 +1,183 @@
+//! Long polls that wait in a router. The clock is simulated.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use hikyaku_cluster::{CallError, Consumer, Node, ReceiveError, ReceiveRequest};
+use hikyaku_metadata::{Attributes, QueueRecord};
+use hikyaku_storage::SimDisk;
+use hikyaku_test_node::{LinkState, NodeBuilder, Wires};
+use tokio::time::{Instant, sleep};
+
+use super::support::{
+    Expect, bodies, cluster, disks, message, ordered, queue, queue_with, send, spawn_long_poll,
+    start_ready, start_with_queue, up_to, waiting,
+};
+
+const ROUTER: u64 = 9;
+const SECOND: Duration = Duration::from_secs(1);
+
+struct Fixture {
+    wires: Wires,
+    disks: Vec<Arc<SimDisk>>,
+    nodes: Vec<Arc<Node>>,
+    router: Arc<Node>,
+    queue: Arc<QueueRecord>,
+}
+
+impl Fixture {
+    async fn with_spread(width: u32) -> Self {
+        let wires = Wires::default();
+        let disks = disks();
+        let nodes = cluster(&wires, &disks).await;
+        let builder = NodeBuilder::router(Arc::new(wires.used_by(ROUTER)), ROUTER);
+        let router = start_ready(builder).await;
+        let attributes = Attributes {
+            spread_width: Some(width),
+            ..Attributes::default()
+        };
+        let queue = queue_with(&router, "jobs", false, attributes).await;
+        router.counts(&queue).await.expect("all have a leader");
+        Self {
+            wires,
+            disks,
+            nodes,
+            router,
+            queue,
+        }
+    }
+
+    fn forwarded(&self) -> u64 {
+        let [(_, forwarded), _] = self.router.peer_requests();
+        forwarded
+    }
+
+    /// Runs concurrent long polls for one message each, and counts their messages.
+    async fn poll(&self, polls: usize) -> usize {
+        let request = ReceiveRequest {
+            max: 1,
+            consumer: Some(Consumer::new([10, 0, 0, 7].into(), Some("AKIA1"), None)),
+            ..waiting(20)
+        };
+        let polls = (0..polls).map(|_| self.router.received(&self.queue, request.clone()));
+        join_all(polls).await.iter().map(Vec::len).sum()
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn idle_polls_cost_few_requests_and_are_reported() {
+    for width in [1, 2] {
+        let fixture = Fixture::with_spread(width).await;
+        let id = fixture.queue.descriptor.id;
+        let reported = async || {
+            sleep(5 * SECOND).await;
+            let report = fixture.nodes[0].consumption(&[id], true).await;
+            report.queues[&id].consumers[0].waiting_polls
+        };
+        let before = fixture.forwarded();
+        assert_eq!(tokio::join!(fixture.poll(100), reported()), (0, 100));
+        let requests = fixture.forwarded() - before;
+        assert!(requests < 15, "{requests} requests at a spread of {width}");
+        assert_eq!(reported().await, 0);
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_burst_reaches_all_polls_within_a_few_slow_commits() {
+    for width in [1, 2] {
+        let fixture = Fixture::with_spread(width).await;
+        for disk in &fixture.disks {
+            disk.set_flush_time(Duration::from_millis(60));
+        }
+        let burst = async {
+            sleep(SECOND).await;
+            let batch = || (0..10).map(message).collect();
+            join_all((0..20).map(|_| send(&fixture.router, &fixture.queue, batch()))).await;
+            Instant::now()
+        };
+        let (messages, sent_at) = tokio::join!(fixture.poll(200), burst);
+        assert_eq!(messages, 200);
+        let delay = sent_at.elapsed();
+        assert!(delay < 2 * SECOND, "{delay:?} at a spread of {width}");
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_lost_response_to_a_probe_strands_no_message() {
+    let fixture = Fixture::with_spread(2).await;
+    let poll = spawn_long_poll(&fixture.router, &fixture.queue);
+    sleep(SECOND).await;
+    for node in &fixture.nodes {
+        fixture.wires.one_way(node.id(), ROUTER, LinkState::Drops);
+    }
+    send(&fixture.nodes[0], &fixture.queue, vec![message(1)]).await;
+    sleep(SECOND).await;
+    for node in &fixture.nodes {
+        fixture.wires.between(ROUTER, node.id(), LinkState::Up);
+        fixture.wires.reset(ROUTER, node.id());
+    }
+    let recovered_at = Instant::now();
+    assert_eq!(bodies(&poll.await.unwrap().unwrap()), [1]);
+    assert!(recovered_at.elapsed() < 10 * SECOND);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn no_poll_of_an_isolated_router_reports_an_empty_queue() {
+    for width in [1, 2] {
+        let fixture = Fixture::with_spread(width).await;
+        for node in &fixture.nodes {
+            fixture.wires.between(ROUTER, node.id(), LinkState::Drops);
+        }
+        let polls = (0..5).map(|_| fixture.router.receive(&fixture.queue, waiting(1)));
+        for result in join_all(polls).await {
+            assert!(result.is_err(), "{result:?} at a spread of {width}");
+        }
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn deleting_a_queue_ends_all_its_polls() {
+    for width in [1, 2] {
+        let fixture = Fixture::with_spread(width).await;
+        send(&fixture.router, &fixture.queue, vec![message(1)]).await;
+        assert_eq!(fixture.poll(1).await, 1);
+        let polls = [(); 30].map(|()| spawn_long_poll(&fixture.router, &fixture.queue));
+        sleep(SECOND).await;
+        let id = fixture.queue.descriptor.id;
+        fixture.router.delete_queue(id).await.expect("deleted");
+        let deleted_at = Instant::now();
+        for poll in polls {
+            let error = poll.await.unwrap().err();
+            assert_eq!(error, Some(ReceiveError::Call(CallError::QueueGone)));
+        }
+        assert!(deleted_at.elapsed() < 10 * SECOND);
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_repeated_attempt_does_not_wait_behind_other_polls() {
+    let (node, _) = start_with_queue().await;
+    let jobs = queue(&node, "jobs.fifo", true).await;
+    send(&node, &jobs, vec![ordered("group", 1)]).await;
+    let attempt = ReceiveRequest {
+        attempt_id: Some("attempt".to_owned()),
+        ..waiting(20)
+    };
+    assert_eq!(bodies(&node.received(&jobs, attempt.clone()).await), [1]);
+    let _polls = [(); 10].map(|()| spawn_long_poll(&node, &jobs));
+    sleep(SECOND).await;
+    let repeated_at = Instant::now();
+    assert_eq!(bodies(&node.received(&jobs, attempt).await), [1]);
+    assert!(repeated_at.elapsed() < SECOND);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_short_poll_finds_each_acknowledged_message() {
+    let fixture = Fixture::with_spread(2).await;
+    for number in 0..10 {
+        send(&fixture.router, &fixture.queue, vec![message(number)]).await;
+        let received = fixture.router.received(&fixture.queue, up_to(1)).await;
+        assert_eq!(bodies(&received), [number]);
+    }
+}
