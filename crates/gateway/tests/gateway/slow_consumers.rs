@@ -83,8 +83,7 @@ async fn slow_consumers_share_one_limit_and_messages_beyond_it_are_not_received(
         }
         received.extend(messages);
     }
-    let carried = (BODIES_BYTES - BODIES_BYTES / 8) / MESSAGE_BYTES;
-    assert_eq!(received.len(), MESSAGES - carried);
+    assert_eq!(received.len(), MESSAGES, "unwritten responses are undone");
     for message in received {
         assert_eq!(message["Attributes"]["ApproximateReceiveCount"], "1");
     }

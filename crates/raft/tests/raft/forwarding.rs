@@ -71,6 +71,10 @@ async fn a_node_that_vanishes_leaves_nobody_waiting_at_either_end() {
     assert!(waiting.await.expect("no panic").is_err());
     assert!(began.elapsed() < LIMIT / 4);
     until("nobody waits", || members[1].parked() == 0).await;
+    assert!(
+        began.elapsed() < LIMIT / 4,
+        "the silent caller is suspected"
+    );
     setup.wires.between(1, 2, LinkState::Up);
     let mut answered = false;
     for _ in 0..100 {
