@@ -2,7 +2,7 @@
 //!
 //! Requests are put to their replica's core in the order in which they came, without waiting for the
 //! answers of earlier ones; an answer goes back when it is there. So a slow replica delays no other. A
-//! command that was cancelled is dropped.
+//! command that was cancelled is dropped. So are the parked receives of a peer that falls silent.
 
 use std::collections::BTreeMap;
 use std::pin::Pin;
@@ -19,7 +19,7 @@ use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, V
 use prost::Message;
 use tokio::sync::watch;
 use tokio::task::coop::unconstrained;
-use tokio::time::Instant;
+use tokio::time::{Instant, Sleep};
 use tonic::Status;
 
 use super::clocks::Clocks;
@@ -44,6 +44,9 @@ const UNDER_WAY_MAX: usize = 65_536;
 /// Receives of one stream that may wait for messages beside them: a few kilobytes each. They are counted
 /// apart, so that waiting receives never keep out the sends that they wait for.
 const PARKED_MAX: usize = 65_536;
+
+/// The silence after which a peer is suspected to have failed. A peer probes every second while its requests wait.
+const SUSPECTED_AFTER: Duration = Duration::from_secs(3);
 
 /// Answers in one message.
 const ANSWERS_AT_ONCE: usize = 512;
@@ -79,6 +82,8 @@ impl RequestServer {
             under_way: FuturesUnordered::new(),
             commands: BTreeMap::new(),
             parked: 0,
+            heard_at: Instant::now(),
+            silence_check: Box::pin(tokio::time::sleep(SUSPECTED_AFTER)),
             ready: wire::Answers::default(),
             ready_bytes: 0,
         };
@@ -99,6 +104,9 @@ struct Conversation {
     commands: BTreeMap<u64, Command>,
     /// How many of them wait for messages.
     parked: usize,
+    /// When the peer last sent anything.
+    heard_at: Instant,
+    silence_check: Pin<Box<Sleep>>,
     ready: wire::Answers,
     /// The encoded size of the responses in `ready`.
     ready_bytes: usize,
@@ -108,6 +116,8 @@ struct Conversation {
 struct Command {
     abort: AbortHandle,
     parked: bool,
+    /// Whether it was aborted although the peer may still wait for it.
+    is_evicted: bool,
 }
 
 /// A request that is done with; without an answer when it was given up.
@@ -119,16 +129,20 @@ struct Done {
 impl Conversation {
     async fn next(&mut self) -> Option<Result<wire::Answers, Status>> {
         while self.ready.answers.is_empty() && self.ready.probe == 0 {
-            // Both branches take one thing out of a queue: losing one loses nothing.
+            // Each branch takes one thing out of a queue, or waits for a time: losing one loses nothing.
             tokio::select! {
                 requests = self.requests.next(), if !self.ended => match requests {
                     // A large message is still arriving. An empty response shows the peer that the stream works.
-                    Some(Ok(requests)) if requests == wire::Requests::default() => break,
+                    Some(Ok(requests)) if requests == wire::Requests::default() => {
+                        self.heard_at = Instant::now();
+                        break;
+                    }
                     Some(Ok(requests)) => self.begin(requests),
                     None => self.ended = true,
                     Some(Err(status)) => return Some(Err(status)),
                 },
                 Some(done) = self.under_way.next() => self.finish(done),
+                () = &mut self.silence_check, if self.parked > 0 => self.check_silence(),
                 else => return None,
             }
         }
@@ -154,7 +168,22 @@ impl Conversation {
         Some(Ok(answers))
     }
 
+    /// Ends the parked receives of a silent peer, which would take messages that no consumer gets.
+    fn check_silence(&mut self) {
+        let now = Instant::now();
+        let mut next_check = self.heard_at + SUSPECTED_AFTER;
+        if next_check <= now {
+            for command in self.commands.values_mut().filter(|command| command.parked) {
+                command.is_evicted = true;
+                command.abort.abort();
+            }
+            next_check = now + SUSPECTED_AFTER;
+        }
+        self.silence_check.as_mut().reset(next_check);
+    }
+
     fn begin(&mut self, requests: wire::Requests) {
+        self.heard_at = Instant::now();
         self.ready.probe = requests.probe;
         for request in requests.requests {
             let sequence = request.sequence;
@@ -212,7 +241,14 @@ impl Conversation {
         }
         let (abort, registration) = AbortHandle::new_pair();
         self.parked += usize::from(parked);
-        self.commands.insert(sequence, Command { abort, parked });
+        self.commands.insert(
+            sequence,
+            Command {
+                abort,
+                parked,
+                is_evicted: false,
+            },
+        );
         let answer = run(self.server.handler.clone(), request);
         let answer = Abortable::new(answer, registration);
         let done = answer.map(move |answer| Done {
@@ -223,8 +259,17 @@ impl Conversation {
         None
     }
 
-    fn finish(&mut self, Done { sequence, answer }: Done) {
+    fn finish(
+        &mut self,
+        Done {
+            sequence,
+            mut answer,
+        }: Done,
+    ) {
         let command = self.commands.remove(&sequence);
+        if answer.is_none() && command.as_ref().is_some_and(|command| command.is_evicted) {
+            answer = Some(failure(Reason::Slow, "the caller was unresponsive"));
+        }
         self.parked -= usize::from(command.is_some_and(|command| command.parked));
         if answer.is_some() {
             let response = wire::PeerAnswer { sequence, answer };
