@@ -98,6 +98,7 @@ impl Watched {
             max: 1,
             visibility_timeout_ms: None,
             attempt_id: None,
+            limit: None,
         });
         let Reply::Received(deliveries) = &outcomes[0].reply else {
             panic!("{outcomes:?}");

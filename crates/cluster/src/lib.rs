@@ -35,6 +35,7 @@ mod partition;
 mod polls;
 mod ports;
 mod queue_reports;
+mod receive_guard;
 mod recovery;
 mod router;
 mod rule_targets;
@@ -47,7 +48,8 @@ pub use api::encryption::ChangeKeysError;
 pub use api::inspection::{Page, Position};
 pub use api::key_check::KeyCheck;
 pub use api::messages::{
-    HandleError, Outgoing, ReceiveError, ReceiveRequest, Received, Redriven, SendFailure,
+    GuardedMessages, HandleError, Outgoing, ReceiveError, ReceiveRequest, Received, Redriven,
+    SendFailure,
 };
 pub use api::operating::OperateError;
 pub use api::queues::ControlError;
@@ -93,6 +95,7 @@ pub use partition::{
     UnreadableMessage,
 };
 pub use ports::{ApplyObserver, Clock, Entropy, PeerWallClock, SystemClock, SystemEntropy};
+pub use receive_guard::ReceiveGuard;
 pub use recovery::report::{RecordName, Rollback};
 pub use recovery::{RecoveredGroup, RecoveryError, RecoveryOrder};
 pub use router::queue_numbers::{AllQueueNumbers, QueueNumbers};

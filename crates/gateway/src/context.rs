@@ -17,6 +17,7 @@ use crate::auth::authenticate::Access;
 use crate::auth::tenant::Tenant;
 use crate::config::GatewayLimits;
 use crate::http::client::RequestSource;
+use crate::http::timeouts::Phase;
 use crate::limits::Limiter;
 use crate::limits::connections::CountedConnection;
 use crate::metering::Tally;
@@ -70,6 +71,8 @@ pub(crate) struct RequestContext<'a, A, G> {
     pub(crate) turn: &'a Turn,
     /// The connection of the request; an admin operation has none.
     pub(crate) connection: Option<&'a CountedConnection>,
+    /// The phase of that connection.
+    pub(crate) phase: Option<&'a Phase>,
     /// Becomes true when the server shuts down or the connection is evicted.
     pub(crate) stop: &'a watch::Receiver<bool>,
     /// The memory for the message bodies in the response, held until the response is sent.
@@ -103,6 +106,7 @@ impl<'a> RequestContext<'a, (), ()> {
             tally: self.tally,
             turn: self.turn,
             connection: self.connection,
+            phase: self.phase,
             stop: self.stop,
             permits: Mutex::default(),
         }

@@ -413,6 +413,7 @@ impl Pipeline<'_> {
             tally,
             turn: &self.turn,
             connection: Some(self.connection),
+            phase: Some(self.phase),
             stop: self.stop,
             permits: Mutex::default(),
         };

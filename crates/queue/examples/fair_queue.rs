@@ -100,6 +100,7 @@ impl Queue {
             max,
             visibility_timeout_ms: None,
             attempt_id: None,
+            limit: None,
         };
         match self.apply(now, receive) {
             Reply::Received(deliveries) => {

@@ -55,7 +55,7 @@ macro_rules! variants {
                         $($crate::coded::Coded::write($item, writer);)?
                         $($($crate::coded::Coded::write($field, writer);)+)?
                     })+
-                    $($(Self::$other(..))|+ => self.write_form(writer),)?
+                    $($(Self::$other { .. })|+ => self.write_form(writer),)?
                 }
             }
 

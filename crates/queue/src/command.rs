@@ -3,9 +3,12 @@
 //! The *head* of an entry carries its log time and its commands. The bodies of sent messages follow
 //! the head in the entry; the state machine never reads them.
 
+mod encoding;
+
 use crate::backup::Restore;
+use crate::batch::ByteLimit;
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::coded::{Coded, fields, variants};
+use crate::coded::{Coded, fields};
 use crate::descriptor::Descriptor;
 use crate::format::{Feature, FormatLevel};
 use crate::handle::ReceiptHandle;
@@ -69,6 +72,8 @@ pub enum Operation {
         visibility_timeout_ms: Option<u64>,
         /// `ReceiveRequestAttemptId`; standard queues ignore it.
         attempt_id: Option<String>,
+        /// Limits the size of the messages, from [`Feature::ByteLimits`] on.
+        limit: Option<ByteLimit>,
     },
     /// Removes messages.
     Delete {
@@ -89,6 +94,14 @@ pub enum Operation {
         /// Name and receive number of each delivery; a message that was received again since then is
         /// left alone. Empty: everything the request handed out, for a caller that never got the
         /// answer.
+        deliveries: Vec<(Name, u32)>,
+    },
+    /// Like [`Operation::ReturnUnread`], and refunds the tokens of rates.
+    UndoReceive {
+        /// The request that received the messages.
+        receive: RequestId,
+        /// The deliveries of one attempt, which a leader could not pass on. Empty: the caller of the receive has abandoned
+        /// all attempts, so its retries do not prevent the return.
         deliveries: Vec<(Name, u32)>,
     },
     /// Brings a queue's configuration; a version older than the one in place changes nothing.
@@ -178,6 +191,29 @@ pub enum Operation {
 }
 
 impl Operation {
+    /// The byte limit of a receive.
+    pub fn byte_limit(&self) -> Option<ByteLimit> {
+        match self {
+            Self::Receive { limit, .. } => *limit,
+            _ => None,
+        }
+    }
+
+    /// The operation that takes deliveries of a receive back at a format level.
+    pub fn undo(level: FormatLevel, receive: RequestId, deliveries: Vec<(Name, u32)>) -> Self {
+        if level.supports(Feature::UndoReceive) {
+            Self::UndoReceive {
+                receive,
+                deliveries,
+            }
+        } else {
+            Self::ReturnUnread {
+                receive,
+                deliveries,
+            }
+        }
+    }
+
     /// Whether it requires [`Feature::Topics`].
     pub fn is_for_topics(&self) -> bool {
         matches!(
@@ -197,6 +233,8 @@ impl Operation {
     pub fn required_level(&self) -> FormatLevel {
         let of_options = Feature::QueueOptions.level();
         match self {
+            Self::Receive { limit: Some(_), .. } => Feature::ByteLimits.level(),
+            Self::UndoReceive { .. } => Feature::UndoReceive.level(),
             Self::Redirect(_) => Feature::OrderedDeadLetters.level(),
             Self::RunTimers | Self::Replay(_) | Self::ReadReplays => of_options,
             Self::Discard { .. } => Feature::DiscardBacklog.level(),
@@ -241,7 +279,9 @@ impl Operation {
             Self::Receive { max, .. } => usize::from(*max),
             Self::Delete { handles } => handles.len(),
             Self::ChangeVisibility { changes } => changes.len(),
-            Self::ReturnUnread { deliveries, .. } => deliveries.len(),
+            Self::ReturnUnread { deliveries, .. } | Self::UndoReceive { deliveries, .. } => {
+                deliveries.len()
+            }
             _ => 0,
         }
     }
@@ -324,37 +364,6 @@ impl Command {
 }
 
 fields! { Command { request_id, not_after, queue, descriptor_version, operation } }
-
-variants!(Operation {
-    1 => Send { messages },
-    2 => Receive { max, visibility_timeout_ms, attempt_id },
-    3 => Delete { handles },
-    4 => ChangeVisibility { changes },
-    5 => ReturnUnread { receive, deliveries },
-    6 => PutDescriptor(descriptor),
-    7 => Housekeep,
-    8 => AskEmpty,
-    9 => MoveBack { task, max },
-    10 => Remove { messages },
-    11 => Move { target, messages },
-    12 => Publish(publish),
-    13 => Deliver(deliver),
-    14 => Trim { taken },
-    15 => Abandon { destination, taken },
-    16 => Report(report),
-    17 => ReadStatistics { after },
-    18 => RunTimers,
-    19 => Replay(step),
-    20 => ReadReplays,
-    21 => Restore(restore),
-    23 => Discard { destination, items },
-    24 => Redirect(redirect),
-    25 => PutTimers(puts),
-    26 => DeleteTimer { key, condition },
-    27 => ReadTimers(query),
-    28 => Emit(emit),
-    29 => Turn(command),
-});
 
 fields! { ChosenMessage { name, message_group } }
 fields! { VisibilityChange { handle, timeout_ms } }

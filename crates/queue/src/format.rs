@@ -110,6 +110,8 @@ features! {
     20 HeldOutages: "A partition records a jump of the wall clocks while it is held, and a long outage is held like a jump.",
     21 EffectiveTime: "The metadata records a held jump or outage, and what is written during a held outage takes effect at the time of the wall clocks.",
     21 LargeDeliveries: "One command can deliver up to 1,000 items of an outbox.",
+    22 ByteLimits: "A receive takes only the messages that fit into its byte limit.",
+    22 UndoReceive: "A receive that reaches no client gets its rate tokens back, and can be undone after a retry.",
 }
 
 impl FormatLevel {
@@ -149,6 +151,7 @@ impl FormatLevel {
             19 => Some("0.20.0"),
             20 => Some("0.21.0"),
             21 => Some("0.22.0"),
+            22 => Some("0.23.0"),
             _ => None,
         }
     }

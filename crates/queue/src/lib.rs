@@ -42,7 +42,9 @@ mod turn;
 
 pub use applied::Applied;
 pub use backup::{ExportedMessage, MessageState, Restore, RestoredAs, RestoredMessage};
-pub use batch::{BATCH_SIZE_MAX, RECEIVE_BYTES, SQS_BATCH_SIZE, batch_weight};
+pub use batch::{
+    BATCH_SIZE_MAX, ByteLimit, MESSAGE_OVERHEAD_BYTES, RECEIVE_BYTES, SQS_BATCH_SIZE, batch_weight,
+};
 pub use codec::DecodeError;
 pub use command::{
     ChosenMessage, Command, HoldHead, LATEST_LOG_TIME, Operation, VisibilityChange, decode_head,

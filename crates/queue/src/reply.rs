@@ -171,6 +171,11 @@ pub enum Reply {
     NoMoveTask,
     /// A message of the receive attempt was deleted, or given another visibility timeout: no effect.
     AttemptSpent,
+    /// The byte limit of a receive is too low, so it took no message.
+    TooLarge {
+        /// The limit that the receive needs.
+        bytes: u64,
+    },
     /// Which of the chosen messages were there, and are gone now.
     Removed(Vec<bool>),
     /// Which of the chosen messages were moved; the others are in flight, or gone.
@@ -478,6 +483,7 @@ variants!(Reply {
     38 => Turn(status),
     39 => Revoked { number, usage, next },
     40 => Granted { fence },
+    41 => TooLarge { bytes },
     else Received, MoveBlocked
 });
 

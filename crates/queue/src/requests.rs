@@ -7,7 +7,7 @@
 //! is not kept but made again from the retry.
 //!
 //! An answer that was given twice is marked. It is unknown which of the two copies the client read,
-//! so the messages in it are not taken back.
+//! so the messages in it are not taken back. Only the caller that made all retries knows that it passed on none.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -15,19 +15,36 @@ use std::collections::btree_map::Entry;
 use crate::QueueId;
 
 use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::{Coded, variants};
 use crate::command::{Command, Operation};
 use crate::ids::RequestId;
 use crate::reply::{Delivery, Reply, Sent};
 use crate::send_message::SendMessage;
 use crate::shared::SharedMap;
 
+/// Who may have the messages of a response, from the fewest holders to the most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Given {
+    /// One attempt of the request.
+    Once,
+    /// Several attempts of a receive with a byte limit.
+    ToRetries,
+    /// Another request, or several attempts of any other command.
+    Again,
+}
+
+variants!(Given {
+    0 => Once,
+    1 => Again,
+    2 => ToRetries,
+});
+
 #[derive(Debug, Clone)]
 struct Answered {
     not_after: u64,
     /// Whose memory it is. It is not stored.
     queue: QueueId,
-    /// Whether the answer, or the messages in it, were also given to another request.
-    given_again: bool,
+    given: Given,
     /// The encoded reply, much smaller than the value. Empty when it can be made from the command.
     reply: Box<[u8]>,
 }
@@ -86,7 +103,11 @@ impl Requests {
     /// The answer for a retry.
     pub fn answer_again(&mut self, retry: &Command) -> Option<Reply> {
         let answered = self.by_id.get_mut(&retry.request_id)?;
-        answered.given_again = true;
+        let given = match retry.operation.byte_limit() {
+            Some(_) => Given::ToRetries,
+            None => Given::Again,
+        };
+        answered.given = answered.given.max(given);
         let kept = answered.decode();
         Some(kept.unwrap_or_else(|| Reply::Sent(sent_as_asked(retry).map(Ok).collect())))
     }
@@ -94,15 +115,15 @@ impl Requests {
     /// Records that the messages of a receive were handed out again to another request.
     pub fn mark_given_again(&mut self, id: RequestId) {
         if let Some(answered) = self.by_id.get_mut(&id) {
-            answered.given_again = true;
+            answered.given = Given::Again;
         }
     }
 
-    /// What the receive `id` handed out, if no other request got it. `None` after its `not_after`:
+    /// What the receive `id` handed out, if it was given no further than `at_most`. `None` after its `not_after`:
     /// the mark may be forgotten by then.
-    pub fn given_once(&self, id: RequestId, now: u64) -> Option<Vec<Delivery>> {
+    pub fn deliveries(&self, id: RequestId, at_most: Given, now: u64) -> Option<Vec<Delivery>> {
         let answered = self.by_id.get(&id)?;
-        if answered.given_again || answered.not_after < now {
+        if answered.given > at_most || answered.not_after < now {
             return None;
         }
         match answered.decode() {
@@ -126,7 +147,7 @@ impl Requests {
             Answered {
                 not_after: command.not_after,
                 queue: command.queue,
-                given_again: false,
+                given: Given::Once,
                 reply,
             },
         );
@@ -198,7 +219,7 @@ impl Requests {
         for (id, answered) in self.by_id.iter() {
             writer.request_id(*id);
             writer.number(answered.not_after);
-            writer.flag(answered.given_again);
+            answered.given.write(writer);
             writer.blob(&answered.reply);
         }
     }
@@ -208,7 +229,7 @@ impl Requests {
         for _ in 0..reader.length("requests")? {
             let id = reader.request_id()?;
             let not_after = reader.number("not after")?;
-            let given_again = reader.flag("given again")?;
+            let given = Given::read(reader, "given again")?;
             let reply: Box<[u8]> = reader.blob("reply")?.into();
             if !reply.is_empty() {
                 Reply::decode(&reply)?;
@@ -221,7 +242,7 @@ impl Requests {
                 Answered {
                     not_after,
                     queue: QueueId(0),
-                    given_again,
+                    given,
                     reply,
                 },
             );

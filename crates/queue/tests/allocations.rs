@@ -113,6 +113,7 @@ fn a_held_group_takes_about_its_estimate() {
                     max: 1_000,
                     visibility_timeout_ms: Some(2 * HOUR),
                     attempt_id: None,
+                    limit: None,
                 },
             );
         }

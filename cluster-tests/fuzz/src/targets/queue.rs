@@ -228,6 +228,7 @@ fn receive(attempt_id: Option<&str>) -> Operation {
         max: 2,
         visibility_timeout_ms: None,
         attempt_id: attempt_id.map(str::to_owned),
+        limit: None,
     }
 }
 

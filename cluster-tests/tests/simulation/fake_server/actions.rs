@@ -137,6 +137,7 @@ impl Incarnation {
             max: checked.max_number_of_messages.get(),
             visibility_timeout_ms: timeout,
             attempt_id: None,
+            limit: None,
         };
         let (reply, length) = self.propose(operation, Vec::new());
         self.sync(length).await;

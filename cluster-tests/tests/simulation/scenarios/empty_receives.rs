@@ -87,7 +87,8 @@ pub fn a_long_poll_is_interrupted(seed: u64) -> Outcome {
             };
             let ended = node
                 .receive_until(&queue, poll(NOTICED), interruption)
-                .await;
+                .await
+                .map(hikyaku_cluster::GuardedMessages::confirm);
             assert_eq!(is_unavailable(&ended), is_blocked);
             assert_eq!(ended.is_ok_and(|messages| messages.is_empty()), !is_blocked);
         }

@@ -23,13 +23,13 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 /// The largest body that counts as small, in bytes: ten messages of usual size.
-const SMALL_BYTES: usize = 64 << 10;
+pub(crate) const SMALL_BYTES: usize = 64 << 10;
 
 /// The part of the budget for small bodies only: one in so many.
 const SMALL_PART: usize = 8;
 
-/// The least that an answer from another node may bring, in bytes, while the part for small bodies has room.
-const LEAST_EXPECTED_BYTES: usize = 16 << 10;
+/// Memory is reserved for messages that may not come only while at most one in so many bytes is in use.
+const SPARE_PART: usize = 8;
 
 /// The reserve of each part: one in so many.
 const RESERVE_PART: usize = 16;
@@ -63,8 +63,6 @@ struct Budget {
     small: Part,
     /// For all bodies. Small ones use it when their own part is full.
     large: Part,
-    /// Answers of other nodes that are expected.
-    expected: AtomicUsize,
     freed: Notify,
 }
 
@@ -100,9 +98,6 @@ struct Counted {
 
 /// Gives out the permits of one receive. Its bodies below [`SHARED_BODY_BYTES`] share an allocation, and so a count.
 pub(crate) struct ReceivePermits(Arc<Counted>);
-
-/// An answer of another node that is expected.
-pub(crate) struct Expected<'a>(&'a BodyMemory);
 
 impl BodyHolder {
     fn key(self) -> (TenantId, bool) {
@@ -187,7 +182,6 @@ impl BodyMemory {
         let budget = Arc::new(Budget {
             small: Part::new(small),
             large: Part::new(limit_bytes - small),
-            expected: AtomicUsize::new(0),
             freed: Notify::new(),
         });
         Self {
@@ -241,12 +235,34 @@ impl BodyMemory {
 
     /// Counts bytes that have arrived already, even without room. Others wait for them.
     pub fn count(&self, bytes: usize) -> BodyPermit {
-        let counted = self.nothing_counted();
-        if !counted.add(bytes) {
-            self.budget.large.usage().add(self.holder, bytes);
-            counted.in_large.store(bytes, Ordering::Relaxed);
+        self.nothing_counted().count(bytes)
+    }
+
+    /// How much of `wanted_bytes` is free and within the holder's share.
+    pub(crate) fn room(&self, wanted_bytes: usize) -> usize {
+        let room_in = |part: &Part| {
+            let (free, allowed) = part.room(&part.usage(), self.holder);
+            free.min(allowed).min(wanted_bytes)
+        };
+        let small = room_in(&self.budget.small).min(SMALL_BYTES);
+        if small == wanted_bytes {
+            return small;
         }
-        BodyPermit { counted, bytes }
+        small.max(room_in(&self.budget.large))
+    }
+
+    /// Reserves as much of `wanted_bytes` as there is room for, and at least `least_bytes`.
+    pub(crate) fn reserve(&self, least_bytes: usize, wanted_bytes: usize) -> Option<BodyPermit> {
+        let bytes = self.room(wanted_bytes).max(least_bytes);
+        self.take(bytes).or_else(|| self.take(least_bytes))
+    }
+
+    /// Reserves memory for messages that may not come, if the budget is nearly unused.
+    pub(crate) fn reserve_spare(&self, bytes: usize) -> Option<BodyPermit> {
+        if self.used_bytes() + bytes > self.budget.large.limit_bytes / SPARE_PART {
+            return None;
+        }
+        self.take(bytes)
     }
 
     /// Whether a holder may keep a response that has arrived: it fits into its share, or is its only large one.
@@ -281,11 +297,16 @@ impl BodyMemory {
         ReceivePermits(self.nothing_counted())
     }
 
-    /// Waits for room.
-    pub(crate) async fn wait_for(&self, bytes: usize, until: Instant) -> Option<BodyPermit> {
+    /// Waits until [`Self::reserve`] succeeds.
+    pub(crate) async fn wait_for(
+        &self,
+        least_bytes: usize,
+        wanted_bytes: usize,
+        until: Instant,
+    ) -> Option<BodyPermit> {
         loop {
             let freed = self.budget.freed.notified();
-            if let Some(permit) = self.take(bytes) {
+            if let Some(permit) = self.reserve(least_bytes, wanted_bytes) {
                 return Some(permit);
             }
             timeout_at(until, freed).await.ok()?;
@@ -303,12 +324,6 @@ impl BodyMemory {
                 return false;
             }
         }
-    }
-
-    /// Expects an answer of another node, until the value is dropped.
-    pub(crate) fn expect_answer(&self) -> Expected<'_> {
-        self.budget.expected.fetch_add(1, Ordering::Relaxed);
-        Expected(self)
     }
 
     fn nothing_counted(&self) -> Arc<Counted> {
@@ -335,6 +350,21 @@ impl Counted {
         true
     }
 
+    fn count(self: Arc<Self>, bytes: usize) -> BodyPermit {
+        if !self.add(bytes) {
+            self.memory
+                .budget
+                .large
+                .usage()
+                .add(self.memory.holder, bytes);
+            self.in_large.fetch_add(bytes, Ordering::Relaxed);
+        }
+        BodyPermit {
+            counted: self,
+            bytes,
+        }
+    }
+
     fn take(self: Arc<Self>, bytes: usize) -> Option<BodyPermit> {
         self.add(bytes).then_some(BodyPermit {
             counted: self,
@@ -344,6 +374,15 @@ impl Counted {
 }
 
 impl ReceivePermits {
+    /// See [`BodyMemory::count`].
+    pub(crate) fn count(&self, bytes: usize) -> BodyPermit {
+        if bytes < SHARED_BODY_BYTES {
+            Arc::clone(&self.0).count(bytes)
+        } else {
+            self.0.memory.count(bytes)
+        }
+    }
+
     /// See [`BodyMemory::take`].
     pub(crate) fn take(&self, bytes: usize) -> Option<BodyPermit> {
         match bytes < SHARED_BODY_BYTES {
@@ -359,33 +398,28 @@ impl BodyPermit {
         self.bytes
     }
 
+    /// Frees up to `bytes` of a reservation, for a body that is counted next. It wakes no waiting task, and
+    /// [`Self::bytes`] stays the same.
+    pub(crate) fn spend(&self, bytes: usize) {
+        let Counted {
+            memory,
+            in_small,
+            in_large,
+        } = &*self.counted;
+        // A reservation is in one part.
+        let (part, counter) = match in_small.load(Ordering::Relaxed) {
+            0 => (&memory.budget.large, in_large),
+            _ => (&memory.budget.small, in_small),
+        };
+        let mut usage = part.usage();
+        let spent = bytes.min(counter.load(Ordering::Relaxed));
+        counter.fetch_sub(spent, Ordering::Relaxed);
+        usage.remove(memory.holder, spent);
+    }
+
     /// The budget that it counts in, for the same holder.
     pub fn memory(&self) -> BodyMemory {
         self.counted.memory.clone()
-    }
-}
-
-impl Expected<'_> {
-    /// How many bytes this answer may bring, so that all expected answers find room.
-    pub(crate) fn bytes(&self) -> usize {
-        let BodyMemory { budget, holder, .. } = self.0;
-        let room = |part: &Part, answers: usize| {
-            let (free, allowed) = part.room(&part.usage(), *holder);
-            (free / answers).min(allowed)
-        };
-        let share = room(
-            &budget.large,
-            budget.expected.load(Ordering::Relaxed).max(1),
-        );
-        let least = LEAST_EXPECTED_BYTES.min(room(&budget.small, 1));
-        // Zero would mean that the limit is unknown.
-        share.max(least).min(self.0.response_bytes_max).max(1)
-    }
-}
-
-impl Drop for Expected<'_> {
-    fn drop(&mut self) {
-        self.0.budget.expected.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
@@ -443,7 +477,7 @@ mod tests {
         let memory = BodyMemory::new(256 * MEBIBYTE, 256 * MEBIBYTE);
         let held = [1, 2, 3].map(|number| fill(&of(&memory, number, 1)));
         assert_eq!(held.each_ref().map(Vec::len), [240, 4, 4]);
-        assert_eq!(of(&memory, 1, 1).expect_answer().bytes(), 1);
+        assert_eq!(of(&memory, 1, 1).room(MEBIBYTE), 0);
         drop(held);
         let usage = memory.budget.large.usage();
         assert_eq!(
@@ -501,15 +535,17 @@ mod tests {
     }
 
     #[test]
-    fn what_is_expected_shares_what_is_free() {
+    fn a_reservation_takes_what_is_free_and_passes_it_to_bodies() {
         let memory = BodyMemory::new(8 * MEBIBYTE, MEBIBYTE);
-        let one = memory.expect_answer();
-        assert_eq!(one.bytes(), 7 * MEBIBYTE);
-        let others: Vec<_> = (0..6).map(|_| memory.expect_answer()).collect();
-        assert_eq!(one.bytes(), MEBIBYTE);
-        let _full = memory.count(9 * MEBIBYTE);
-        assert_eq!(one.bytes(), LEAST_EXPECTED_BYTES);
-        drop(others);
+        let reserved = memory.reserve(MEBIBYTE, 10 * MEBIBYTE).unwrap();
+        assert_eq!(reserved.bytes(), 7 * MEBIBYTE);
+        assert!(memory.reserve(MEBIBYTE, MEBIBYTE).is_none());
+        assert!(memory.reserve_spare(1).is_none());
+        reserved.spend(MEBIBYTE);
+        let _body = memory.count(MEBIBYTE);
+        assert_eq!(memory.used_bytes(), 7 * MEBIBYTE);
+        drop(reserved);
+        assert_eq!(memory.used_bytes(), MEBIBYTE);
     }
 
     #[tokio::test(crate = "seeded", start_paused = true)]
@@ -517,8 +553,8 @@ mod tests {
         let memory = BodyMemory::new(MEBIBYTE, MEBIBYTE);
         let held = memory.take(MEBIBYTE).unwrap();
         let soon = Instant::now() + Duration::from_secs(1);
-        assert!(memory.wait_for(1, soon).await.is_none());
-        let waiting = memory.wait_for(MEBIBYTE, soon + Duration::from_secs(1));
+        assert!(memory.wait_for(1, 1, soon).await.is_none());
+        let waiting = memory.wait_for(1, MEBIBYTE, soon + Duration::from_secs(1));
         let (got, ()) = tokio::join!(waiting, async { drop(held) });
         assert!(got.is_some());
     }

@@ -11,6 +11,7 @@ pub mod log_limit;
 pub mod memory_budget;
 pub mod refusals;
 pub mod rejections;
+pub mod response_room;
 mod scale;
 pub mod scheduler;
 pub mod tenants;

@@ -9,7 +9,7 @@ use futures_util::future::BoxFuture;
 use hikyaku_metadata::{self as metadata, Envelope, TenantId};
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::submit_response::Result as SubmitResult;
-use hikyaku_queue::{BATCH_SIZE_MAX, Command, Operation, PartitionId, QueueId, Reply};
+use hikyaku_queue::{BATCH_SIZE_MAX, Command, FormatLevel, Operation, PartitionId, QueueId, Reply};
 use hikyaku_raft::NodeCalls;
 use tokio::time::Instant;
 
@@ -18,13 +18,14 @@ use crate::formats::older_peers::{
     can_read, downgrade_delivery, reject_join, reject_option_tags, router_supports_queue,
 };
 use crate::issuers::fetcher::Fetcher;
-use crate::limits::body_memory::BodyPermit;
+use crate::limits::body_memory::{BodyMemory, BodyPermit};
+use crate::limits::response_room::ResponseRoom;
 use crate::limits::tenants::reports::DemandReports;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::{ControlUnavailable, NotHere};
 use crate::metadata::dissemination::Dissemination;
 use crate::partition::{DELIVERED_MAX, NoRoom, SubmitError};
-use crate::router::UnreadReceive;
+use crate::receive_guard::UnreadReceive;
 use crate::router::counts::counts_to_wire;
 use crate::router::largest_groups::groups_to_wire;
 use crate::router::peek::{look_from_wire, messages_to_wire};
@@ -57,6 +58,18 @@ pub struct PeerRequestHandler {
 }
 
 impl PeerRequestHandler {
+    /// The share of a queue's owner, for a response that fits into `room_bytes` and into a peer message.
+    fn response_memory(&self, queue: QueueId, room_bytes: u64) -> BodyMemory {
+        let most_bytes = match usize::try_from(room_bytes) {
+            Ok(0) | Err(_) => usize::MAX,
+            Ok(bytes) => bytes,
+        };
+        let most_bytes = most_bytes.min(self.view.peers.message_bytes_max() / 2);
+        let record = self.view.catalogue.get(queue);
+        let owner = record.map_or(TenantId::NONE, |record| record.tenant);
+        self.view.body_memory_of(owner).at_most(most_bytes)
+    }
+
     async fn run(
         &self,
         partition: u32,
@@ -69,7 +82,7 @@ impl PeerRequestHandler {
         let Some(handle) = self.view.router.partition(PartitionId(partition)) else {
             return retry(None, true);
         };
-        let command = match Command::decode(command) {
+        let mut command = match Command::decode(command) {
             Ok(command) if command.message_count() == bodies.len() => command,
             Ok(_) => return malformed("the number of message bodies does not match the command"),
             Err(error) => return malformed(error),
@@ -105,8 +118,24 @@ impl PeerRequestHandler {
             partition: PartitionId(partition),
             queue: command.queue,
             receive: command.request_id,
+            deliveries: Vec::new(),
+            level: FormatLevel::FIRST,
             returnable_until: now + budget.min(BUDGET_MAX),
         };
+        let mut room = ResponseRoom::default();
+        if let Operation::Receive { limit, .. } = &mut command.operation
+            && let Some(wanted) = *limit
+        {
+            let share = self.response_memory(unread.queue, room_bytes);
+            let Some(found) = ResponseRoom::within(&share, wanted) else {
+                return refused(
+                    wire::Reason::Overloaded,
+                    wanted.least_bytes.map_or(0, u64::from),
+                );
+            };
+            room = found;
+            *limit = room.limit;
+        }
         let submitted = handle.submit(command, bodies, wait_until, consumer, forced);
         match tokio::time::timeout(budget.min(BUDGET_MAX), submitted).await {
             Ok(Ok(answered)) => {
@@ -116,15 +145,8 @@ impl PeerRequestHandler {
                 let mut permits = Vec::new();
                 let mut reply = answered.reply;
                 if let Some(unconfirmed) = answered.unconfirmed {
-                    let most_bytes = match usize::try_from(room_bytes) {
-                        Ok(0) | Err(_) => usize::MAX,
-                        Ok(bytes) => bytes,
-                    };
-                    let most_bytes = most_bytes.min(self.view.peers.message_bytes_max() / 2);
-                    let record = self.view.catalogue.get(unread.queue);
-                    let owner = record.map_or(TenantId::NONE, |record| record.tenant);
-                    let share = self.view.body_memory_of(owner);
-                    let read = pin!(handle.read_bodies(unconfirmed, &share, most_bytes));
+                    let share = self.response_memory(unread.queue, room_bytes);
+                    let read = pin!(handle.read_bodies(unconfirmed, &share, &room));
                     let Some(read) = handle.unless_disk_hangs(read).await else {
                         return retry(None, false);
                     };
@@ -139,7 +161,7 @@ impl PeerRequestHandler {
                     }
                     // Its long poll began before encryption was enabled.
                     if !can_read(known_formats, read.iter().map(|it| &*it.body)) {
-                        self.view.router.return_unread(unread);
+                        self.view.router.unread.add(unread);
                         return refused(wire::Reason::Unspecified, 0);
                     }
                     let kept;

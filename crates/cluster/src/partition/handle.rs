@@ -20,6 +20,8 @@ use crate::clock::LogClock;
 use crate::consumer::Consumer;
 use crate::consumption::ConsumptionTable;
 use crate::limits::body_memory::{BodyMemory, BodyPermit};
+use crate::limits::response_room::ResponseRoom;
+use crate::receive_guard::ReceiveGuard;
 use crate::router::leader_table::CUT_OFF_AFTER;
 use crate::state_machines::PartitionMachine;
 
@@ -52,6 +54,8 @@ pub struct Delivered {
     pub digest: Option<Bytes>,
     /// What the body takes of the node's memory for bodies.
     pub permit: BodyPermit,
+    /// On the first message of a receive, once the router has it: returns all its messages when it is dropped.
+    pub guard: Option<Box<ReceiveGuard>>,
 }
 
 /// There is no memory for the first message that a receive was handed. All its messages were returned.
@@ -147,26 +151,20 @@ impl PartitionHandle {
         Ok(answered)
     }
 
-    /// Reads the bodies of deliveries: at most `most_bytes`, and as many as there is memory for. The other
+    /// Reads the bodies of the deliveries that `room` admits. The other
     /// messages return to their queue, uncounted. So do those that `unreadable.rs` withholds.
     pub async fn read_bodies(
         &self,
         unconfirmed: UnconfirmedDeliveries,
         memory: &BodyMemory,
-        most_bytes: usize,
+        room: &ResponseRoom,
     ) -> Result<Vec<Delivered>, NoRoom> {
         let deliveries = unconfirmed.deliveries();
         let names: Vec<(u64, u32)> = deliveries
             .iter()
             .map(|delivery| (delivery.body().index, delivery.body().ordinal))
             .collect();
-        let permits = memory.receive_permits();
-        let mut left = most_bytes;
-        let admit = move |bytes: usize| {
-            let permit = (bytes <= left).then(|| permits.take(bytes)).flatten()?;
-            left -= bytes;
-            Some(permit)
-        };
+        let admit = room.admission(memory);
         let read = self.group.read_bodies_while(&names, admit).await;
         let count = read.bodies.len();
         // The time of the send, if a move task sent the message, and the time of the first receive.
@@ -192,6 +190,7 @@ impl PartitionHandle {
                     delivery.first_received_at = first_received_at_ms;
                     delivered.push(Delivered {
                         digest: None,
+                        guard: None,
                         delivery,
                         sent_at_ms: moved_at_ms.unwrap_or(sent_at_ms),
                         body,

@@ -2,6 +2,7 @@
 
 mod admission;
 mod answers;
+mod byte_limits;
 mod deleted_queues;
 mod descriptor_pauses;
 mod entry_time;
@@ -169,7 +170,7 @@ impl LeaderTask {
         let (sender, calls) = mpsc::channel(parts.limits.calls);
         let return_path = Arc::new(ToLeader {
             calls: sender.downgrade(),
-            entropy: Arc::clone(&parts.view.entropy),
+            view: Arc::clone(&parts.view),
             clock: Arc::clone(&parts.clock),
         });
         let message_rates = RateCounter::default();

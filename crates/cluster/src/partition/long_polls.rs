@@ -116,11 +116,11 @@ impl LongPolls {
         self.tenants.get(&tenant).copied().unwrap_or(0)
     }
 
-    /// Whether the next poll of a queue takes messages, and is not a probe.
-    pub fn next_receives(&self, queue: QueueId) -> bool {
+    /// The next poll of a queue, unless it is a probe.
+    pub fn next_receive(&self, queue: QueueId) -> Option<&Call> {
         let polls = self.queues.get(&queue).map(|parked| &parked.polls);
         let next = polls.and_then(VecDeque::front);
-        next.is_some_and(|(_, call)| !call.is_probe())
+        next.map(|(_, call)| call).filter(|call| !call.is_probe())
     }
 
     /// Takes the next poll of a queue to grant, if another grant is allowed now. Polls whose client has gone

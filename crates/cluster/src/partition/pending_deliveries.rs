@@ -1,6 +1,6 @@
 //! Tracks deliveries that may still return to their queue for lack of memory.
 //!
-//! A receive hides its messages before the size of their bodies is known, and returns those that do not fit. In
+//! A receive without a reservation hides its messages first, and returns them if their bodies find no memory. In
 //! between, the queue looks empty to other receives. These wait for the outcome, and are throttled if messages return.
 
 use std::collections::BTreeMap;

@@ -2,13 +2,15 @@
 
 use std::sync::Arc;
 
-use hikyaku_queue::{Command, Delivery, Operation, QueueId, RequestId, VisibilityChange};
+use hikyaku_queue::{Command, Delivery, Name, Operation, QueueId, RequestId, VisibilityChange};
 use tokio::sync::mpsc;
+use tokio::time::Instant;
 
 use super::call::{Call, own_call};
 use super::unconfirmed_deliveries::ReturnPath;
 use crate::clock::LogClock;
-use crate::ports::Entropy;
+use crate::metadata::cluster_view::ClusterView;
+use crate::receive_guard::UnreadReceive;
 
 /// How long a return may be under way, in log time.
 const RETURN_BUDGET_MS: u64 = 20_000;
@@ -18,7 +20,7 @@ pub struct ToLeader {
     /// Weak, so that deliveries do not keep the channel of a stopped task open.
     pub calls: mpsc::WeakSender<Call>,
     pub clock: Arc<LogClock>,
-    pub entropy: Arc<dyn Entropy>,
+    pub view: Arc<ClusterView>,
 }
 
 impl ReturnPath for ToLeader {
@@ -26,14 +28,22 @@ impl ReturnPath for ToLeader {
         let Some(first) = deliveries.first() else {
             return;
         };
-        let names = deliveries
-            .iter()
-            .map(|delivery| (delivery.name, delivery.receipt.receive_number));
-        let operation = Operation::ReturnUnread {
-            receive,
-            deliveries: names.collect(),
-        };
+        let operation = Operation::undo(self.view.catalogue.formats(), receive, names(deliveries));
         self.send(first.receipt.queue, operation);
+    }
+
+    fn return_through_router(&self, receive: RequestId, deliveries: &[Delivery]) {
+        let Some(first) = deliveries.first() else {
+            return;
+        };
+        self.view.router.unread.add(UnreadReceive {
+            partition: first.receipt.partition,
+            queue: first.receipt.queue,
+            receive,
+            deliveries: names(deliveries),
+            level: self.view.catalogue.formats(),
+            returnable_until: Instant::now(),
+        });
     }
 
     fn hide(&self, changes: Vec<VisibilityChange>) {
@@ -49,7 +59,7 @@ impl ToLeader {
             return;
         };
         let command = Command {
-            request_id: RequestId(self.entropy.draw_u128()),
+            request_id: RequestId(self.view.entropy.draw_u128()),
             not_after: now_ms + RETURN_BUDGET_MS,
             queue,
             descriptor_version: 0,
@@ -59,4 +69,11 @@ impl ToLeader {
             tracing::debug!("failed to requeue undelivered messages");
         }
     }
+}
+
+fn names(deliveries: &[Delivery]) -> Vec<(Name, u32)> {
+    deliveries
+        .iter()
+        .map(|delivery| (delivery.name, delivery.receipt.receive_number))
+        .collect()
 }

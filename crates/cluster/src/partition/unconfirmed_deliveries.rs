@@ -16,6 +16,9 @@ pub trait ReturnPath: Send + Sync {
     /// Makes the deliveries receivable again, uncounted. Never waits, and may fail silently.
     fn return_unread(&self, receive: RequestId, deliveries: &[Delivery]);
 
+    /// Repeats a return through whichever node leads. Never waits.
+    fn return_through_router(&self, receive: RequestId, deliveries: &[Delivery]);
+
     /// Sets timeouts that outlast the return of their deliveries. Never waits, and may fail silently.
     fn hide(&self, changes: Vec<VisibilityChange>);
 }
@@ -54,15 +57,14 @@ impl UnconfirmedDeliveries {
         if count < self.deliveries.len() {
             self.guard.report_lack_of_memory();
         }
-        if withheld.returned.is_empty() {
-            self.deliveries.drain(..count);
-            return;
-        }
         self.return_path.hide(withheld.hidden);
         let without_memory = self.deliveries.split_off(count);
         self.deliveries
             .retain(|delivery| withheld.returned.contains(&delivery.name));
         self.deliveries.extend(without_memory);
+        // The caller's guard will not return these, and this node may lose its leadership first.
+        self.return_path
+            .return_through_router(self.receive, &self.deliveries);
     }
 }
 

@@ -11,6 +11,7 @@ use tokio::time::Instant;
 
 use super::error::CallError;
 use crate::limits::body_memory::BodyMemory;
+use crate::limits::response_room::ResponseRoom;
 use crate::partition::{Answered, Delivered, NoRoom, PartitionHandle, SubmitError};
 
 /// How long a response waits, outside the budget, for the tenant's clients to read earlier ones.
@@ -31,6 +32,7 @@ pub(super) async fn local_attempt(
     handle: &PartitionHandle,
     result: Result<Answered, SubmitError>,
     memory: &BodyMemory,
+    room: &ResponseRoom,
 ) -> Attempt {
     match result {
         Ok(Answered {
@@ -38,7 +40,7 @@ pub(super) async fn local_attempt(
             unconfirmed: Some(unconfirmed),
             ..
         }) => {
-            let read = pin!(handle.read_bodies(unconfirmed, memory, memory.response_bytes_max()));
+            let read = pin!(handle.read_bodies(unconfirmed, memory, room));
             let Some(read) = handle.unless_disk_hangs(read).await else {
                 return Attempt::Again { no_effect: false };
             };
@@ -66,33 +68,35 @@ pub(super) async fn local_attempt(
     }
 }
 
-/// Waits for the room that a response's leader was offered. Nothing is set aside for a long poll, so several may have been
-/// offered the same room.
+/// Waits for room for a response without a reservation. Unread responses may have filled the tenant's share meanwhile.
 ///
-/// A response within `reserved_bytes` has its room. One beyond `offered_bytes` is from a leader of an earlier release,
-/// which would only repeat it.
+/// A response beyond `offered_bytes` is from a leader of an earlier release, which would only repeat it.
 pub(super) async fn find_room(
     response: &wire::SubmitResponse,
     memory: &BodyMemory,
-    reserved_bytes: usize,
+    room: &ResponseRoom,
     offered_bytes: u64,
 ) -> Result<(), NoRoom> {
     let Some(WireResult::Answer(answer)) = &response.result else {
         return Ok(());
     };
     let bytes: usize = answer.bodies.iter().map(Bytes::len).sum();
-    let has_room = bytes <= reserved_bytes
+    let has_room = room.is_guaranteed() || bytes <= room.reserved_bytes()
         || bytes as u64 > offered_bytes
-        || memory.may_keep(bytes)
+        || memory.may_keep(bytes - room.reserved_bytes())
         // Boxed, because it would enlarge the future of every call.
-        || Box::pin(memory.wait_to_keep(bytes, Instant::now() + ROOM_TIMEOUT)).await;
+        || Box::pin(memory.wait_to_keep(bytes - room.reserved_bytes(), Instant::now() + ROOM_TIMEOUT)).await;
     match answer.bodies.first() {
         Some(first) if !has_room => Err(NoRoom { bytes: first.len() }),
         Some(_) | None => Ok(()),
     }
 }
 
-pub(super) fn remote_attempt(response: wire::SubmitResponse, memory: &BodyMemory) -> Attempt {
+pub(super) fn remote_attempt(
+    response: wire::SubmitResponse,
+    memory: &BodyMemory,
+    room: &ResponseRoom,
+) -> Attempt {
     let answer = match response.result {
         Some(WireResult::Answer(answer)) => answer,
         Some(WireResult::Retry(retry)) => {
@@ -127,6 +131,9 @@ pub(super) fn remote_attempt(response: wire::SubmitResponse, memory: &BodyMemory
             delivered: Vec::new(),
         }));
     };
+    if let Some(reserved) = &room.reserved {
+        reserved.spend(answer.bodies.iter().map(Bytes::len).sum());
+    }
     // The bodies have arrived, so they are counted even without free memory.
     let permits: Vec<_> = memory
         .count_each(answer.bodies.iter().map(Bytes::len))
@@ -137,6 +144,7 @@ pub(super) fn remote_attempt(response: wire::SubmitResponse, memory: &BodyMemory
         .zip(answer.bodies.into_iter().zip(permits))
         .map(|((delivery, sent_at_ms), (body, permit))| Delivered {
             digest: None,
+            guard: None,
             delivery,
             sent_at_ms,
             permit,

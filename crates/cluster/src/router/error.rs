@@ -19,8 +19,7 @@ pub enum CallError {
     /// The tenant has used its share of the memory for queue state. Try again later. No effect.
     #[error("the tenant's share of limits.memory_bytes is exhausted")]
     MemoryFull,
-    /// There is no memory for the response of a receive. Its messages return to their queue, uncounted, unless a router
-    /// has dropped a response that the leader had trimmed: those wait for their visibility timeout.
+    /// There is no memory for the response of a receive. Its messages stay in their queue, or return to it uncounted.
     #[error("not enough memory for a message of {bytes} bytes")]
     NoRoom {
         /// What the message needs.

@@ -18,13 +18,10 @@ mod read;
 mod request;
 pub mod return_unread;
 pub mod stored_bytes;
-mod unread_receives;
 
 pub use error::CallError;
 pub use in_flight::MAX_AGE as IN_FLIGHT_MAX_AGE;
 pub use request::Request;
-pub(crate) use unread_receives::UNREAD_IN_REQUEST;
-pub use unread_receives::UnreadReceive;
 
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
@@ -43,14 +40,15 @@ use crate::consumer::Consumer;
 use crate::limits::body_memory::BodyMemory;
 use crate::limits::delays::{Commit, Delays};
 use crate::limits::log_limit::LogLimit;
+use crate::limits::response_room::Forecasts;
 use crate::partition::{Delivered, NoRoom, PartitionHandle, is_probe};
 use crate::ports::Entropy;
+use crate::receive_guard::{ReceiveGuard, UnreadReceive, UnreadReceives};
 use crate::router::leader_table::GroupRoute;
 use crate::trace;
 use attempt::{Attempt, Found, find_room, local_attempt, remote_attempt};
 use in_flight::InFlight;
 use load::Load;
-use unread_receives::{ReceiveGuard, UnreadReceives};
 
 /// The pauses between attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
@@ -65,10 +63,8 @@ pub struct Routed {
     pub reply: Reply,
     /// What a probe has found.
     pub receivable: Option<wire::Receivable>,
-    /// The messages of a receive, with their bodies.
+    /// The messages of a receive, with their bodies. The first has the guard of the receive.
     pub delivered: Vec<Delivered>,
-    /// Names the receive, to return messages that no client will see.
-    pub receive: UnreadReceive,
 }
 
 /// What is known of one partition.
@@ -81,7 +77,8 @@ pub struct Router {
     peers: Peers,
     entropy: Arc<dyn Entropy>,
     budget: Duration,
-    unread: UnreadReceives,
+    pub(crate) unread: UnreadReceives,
+    pub(crate) forecasts: Forecasts,
     load: Load,
     pub(crate) delays: Delays,
     in_flight: InFlight,
@@ -111,6 +108,7 @@ impl Router {
             entropy,
             budget,
             unread,
+            forecasts: Forecasts::default(),
             delays,
             in_flight: InFlight::default(),
             body_memory: OnceLock::new(),
@@ -177,18 +175,6 @@ impl Router {
         }
     }
 
-    /// Returns what a receive handed out and no client will see to its queue. Does not wait for it.
-    pub fn return_unread(&self, receive: UnreadReceive) {
-        self.unread.add(receive);
-    }
-
-    /// Returns the messages of a receive when the guard is dropped before [`ReceiveGuard::answered`].
-    pub(crate) fn guard_unread(&self, receive: UnreadReceive) -> ReceiveGuard<'_> {
-        let mut guard = ReceiveGuard::new(&self.unread, Some(receive));
-        guard.attempted();
-        guard
-    }
-
     /// Sends a command until it is answered or its time is over.
     pub async fn call(&self, request: &Request) -> Result<Routed, CallError> {
         self.call_within(request, self.body_memory()).await
@@ -212,14 +198,7 @@ impl Router {
         let wait_until = (!request.wait.is_zero()).then(|| started + request.wait);
         let mut command = None;
         let request_id = RequestId::at(route.now_ms().unwrap_or(0), self.entropy.draw_u128());
-        let mut receive = UnreadReceive {
-            partition: request.partition,
-            queue: request.queue,
-            receive: request_id,
-            returnable_until: deadline,
-        };
-        let guarded = is_receive(&request.operation).then_some(receive);
-        let mut guard = ReceiveGuard::new(&self.unread, guarded);
+        let mut guard = None;
         let mut backoff = BACKOFF;
         let mut no_effect = true;
         let traced = trace::current();
@@ -238,11 +217,21 @@ impl Router {
             }
             if let Some(command) = &command {
                 attempts += 1;
-                // Every failover retries the parked receives, and one that stays parked has handed nothing out.
-                if !no_effect && wait_until.is_none() {
-                    guard.retried();
+                let leader = route.leader().node;
+                if leader.is_some() && is_receive(&request.operation) {
+                    let guard = guard.get_or_insert_with(|| {
+                        self.unread.guard(unread(request, request_id, deadline))
+                    });
+                    // Without a byte limit, a partition takes back no messages that it handed out twice. Every failover
+                    // retries the parked receives, but one that stays parked has handed nothing out.
+                    if !no_effect
+                        && wait_until.is_none()
+                        && request.operation.byte_limit().is_none()
+                    {
+                        guard.expire();
+                    }
                 }
-                let span = traced.as_ref().zip(route.leader().node);
+                let span = traced.as_ref().zip(leader);
                 let span = span.map(|(traced, leader)| {
                     trace::begin_attempt(traced, request.partition.0, leader, attempts)
                 });
@@ -252,15 +241,14 @@ impl Router {
                     command,
                     (request, memory),
                     until,
-                    &mut guard,
+                    leader,
                     span.as_ref(),
                 );
                 match attempt.await {
                     Attempt::Done(result) => {
-                        let returned = matches!(result, Err(CallError::NoRoom { .. }));
-                        let found = result_for_caller(result, no_effect);
-                        if found.is_ok() || returned {
-                            receive = guard.answered().unwrap_or(receive);
+                        let mut found = result_for_caller(result, no_effect);
+                        if let Some(guard) = guard {
+                            pass_on(guard, &mut found, no_effect);
                         }
                         let Found {
                             reply,
@@ -274,7 +262,6 @@ impl Router {
                             receivable,
                             reply,
                             delivered,
-                            receive,
                         });
                     }
                     Attempt::Again {
@@ -320,19 +307,16 @@ impl Router {
         command: &Command,
         (request, memory): (&Request, &BodyMemory),
         (wait_until, deadline): (Option<Instant>, Instant),
-        guard: &mut ReceiveGuard<'_>,
+        leader: Option<u64>,
         span: Option<&Context>,
     ) -> Attempt {
-        match route.leader().node {
+        match leader {
             None => Attempt::Again { no_effect: true },
             Some(leader) if leader == self.node => {
                 let Some(handle) = route.replica() else {
                     return Attempt::Again { no_effect: true };
                 };
                 let _span = span.map(|span| trace::begin_answer(span, request.partition.0));
-                // The next leader may go on with the command, and this one could not return its messages
-                // then.
-                guard.attempted();
                 let bodies = request.bodies.clone();
                 let consumer = request.consumer.clone();
                 let submitted = handle.submit(
@@ -343,12 +327,11 @@ impl Router {
                     request.forced,
                 );
                 match tokio::time::timeout_at(deadline, submitted).await {
-                    Ok(result) => local_attempt(&handle, result, memory).await,
+                    Ok(result) => local_attempt(&handle, result, memory, &request.room).await,
                     Err(_) => Attempt::Again { no_effect: false },
                 }
             }
             Some(leader) => {
-                guard.attempted();
                 let until = (wait_until, deadline);
                 let attempt =
                     pin!(self.attempt_remote(leader, command, (request, memory), until, span));
@@ -367,11 +350,7 @@ impl Router {
         span: Option<&Context>,
     ) -> Attempt {
         let partition = request.partition;
-        let expected = is_receive(&command.operation).then(|| memory.expect_answer());
-        let room_bytes = expected.as_ref().map_or(0, |expected| {
-            let bytes = expected.bytes().max(request.room_bytes);
-            u64::try_from(bytes).unwrap_or(u64::MAX)
-        });
+        let room_bytes = offered_bytes(request, memory) as u64;
         let now = Instant::now();
         let remaining = deadline.saturating_duration_since(now);
         let wait = wait_until.map_or(Duration::ZERO, |until| until.saturating_duration_since(now));
@@ -407,30 +386,25 @@ impl Router {
             self.peers.park(leader, request, limit).await
         };
         match answer {
-            Ok(response) => {
-                match find_room(&response, memory, request.room_bytes, room_bytes).await {
-                    Ok(()) => remote_attempt(response, memory),
-                    Err(NoRoom { bytes }) => {
-                        if let Some(tenant) = memory.tenant()
-                            && self.dropped_log_limit.allows(tenant)
-                        {
-                            tracing::warn!(
-                                %tenant,
-                                "dropped the response to a receive, because unread responses fill the tenant's share \
-                                 of limits.bodies_bytes; its messages may stay hidden until their visibility timeout"
-                            );
-                        }
-                        // If the leader has returned a part, the partition has forgotten the rest, which waits for its timeout.
-                        self.return_unread(UnreadReceive {
-                            partition,
-                            queue: command.queue,
-                            receive: command.request_id,
-                            returnable_until: deadline,
-                        });
-                        Attempt::Done(Err(CallError::NoRoom { bytes }))
+            Ok(response) => match find_room(&response, memory, &request.room, room_bytes).await {
+                Ok(()) => remote_attempt(response, memory, &request.room),
+                Err(NoRoom { bytes }) => {
+                    if let Some(tenant) = memory.tenant()
+                        && self.dropped_log_limit.allows(tenant)
+                    {
+                        tracing::warn!(
+                            %tenant,
+                            "returned the messages of a receive, because unread responses fill the tenant's share \
+                             of limits.bodies_bytes"
+                        );
                     }
+                    drop(
+                        self.unread
+                            .guard(unread(request, command.request_id, deadline)),
+                    );
+                    Attempt::Done(Err(CallError::NoRoom { bytes }))
                 }
-            }
+            },
             Err(error) => {
                 tracing::debug!(leader, partition = partition.0, %error, "attempt failed");
                 Attempt::Again { no_effect: false }
@@ -444,6 +418,45 @@ fn is_receive(operation: &Operation) -> bool {
     matches!(operation, Operation::Receive { .. }) && !is_probe(operation)
 }
 
+/// What returns all messages of a receive.
+fn unread(request: &Request, receive: RequestId, deadline: Instant) -> UnreadReceive {
+    UnreadReceive {
+        partition: request.partition,
+        queue: request.queue,
+        receive,
+        deliveries: Vec::new(),
+        level: request.operation.required_level(),
+        returnable_until: deadline,
+    }
+}
+
+/// Gives the guard of a receive to its first message. If the outcome is unknown, the guard undoes the receive.
+fn pass_on(guard: ReceiveGuard, found: &mut Result<Found, CallError>, no_effect: bool) {
+    match found {
+        Ok(found) => match found.delivered.first_mut() {
+            Some(first) => first.guard = Some(Box::new(guard)),
+            None => guard.confirm(),
+        },
+        Err(CallError::NoRoom { .. }) if no_effect => guard.confirm(),
+        Err(_) => drop(guard),
+    }
+}
+
+/// The size at which a leader must end the response to a receive. Zero means any size.
+fn offered_bytes(request: &Request, memory: &BodyMemory) -> usize {
+    let bytes_max = memory.response_bytes_max();
+    if !is_receive(&request.operation) {
+        0
+    } else if request.room.limit.is_some() {
+        bytes_max
+    } else {
+        let bytes = memory
+            .room(bytes_max)
+            .saturating_add(request.room.reserved_bytes());
+        bytes.min(bytes_max).max(1)
+    }
+}
+
 /// Two different places below `places`, which is at least two, from one random number.
 fn two_of(places: usize, drawn: u128) -> (usize, usize) {
     let places = places as u128;
@@ -452,7 +465,7 @@ fn two_of(places: usize, drawn: u128) -> (usize, usize) {
     (one as usize, ((one + step) % places) as usize)
 }
 
-/// The result for the caller. `Late` and `QueueGone` are errors. A refusal proves only that this attempt had
+/// The result for the caller. `Late`, `QueueGone` and `TooLarge` are errors. A refusal proves only that this attempt had
 /// no effect: if an earlier one may have had its effect, the caller must not be told otherwise.
 fn result_for_caller(
     result: Result<Found, CallError>,
@@ -466,6 +479,12 @@ fn result_for_caller(
             reply: Reply::QueueGone,
             ..
         }) => Err(CallError::QueueGone),
+        Ok(Found {
+            reply: Reply::TooLarge { bytes },
+            ..
+        }) => Err(CallError::NoRoom {
+            bytes: usize::try_from(bytes).unwrap_or(usize::MAX),
+        }),
         Err(CallError::Overloaded | CallError::DiskFull | CallError::MemoryFull) if !no_effect => {
             Err(CallError::Unavailable { no_effect })
         }

@@ -6,6 +6,7 @@ use bytes::Bytes;
 use hikyaku_queue::{Operation, PartitionId, QueueId};
 
 use crate::consumer::Consumer;
+use crate::limits::response_room::ResponseRoom;
 
 /// A command to a partition.
 pub struct Request {
@@ -21,8 +22,8 @@ pub struct Request {
     pub bodies: Vec<Bytes>,
     /// How long a receive may wait for a message.
     pub wait: Duration,
-    /// Memory that the caller has reserved for the messages of a receive, in bytes.
-    pub room_bytes: usize,
+    /// The memory for the messages of a receive.
+    pub room: ResponseRoom,
     /// The client of a receive, for operators.
     pub consumer: Option<Consumer>,
     /// Whether it is a release or a forced move.
@@ -39,7 +40,7 @@ impl Request {
             operation,
             bodies: Vec::new(),
             wait: Duration::ZERO,
-            room_bytes: 0,
+            room: ResponseRoom::default(),
             consumer: None,
             forced: false,
         }
@@ -51,6 +52,7 @@ impl Request {
             max: 0,
             visibility_timeout_ms: None,
             attempt_id: None,
+            limit: None,
         };
         Self {
             wait,

@@ -13,8 +13,8 @@ use hikyaku_queue::Operation;
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::Instant;
 
-use super::unread_receives::UnreadReceive;
 use super::{Request, Router};
+use crate::receive_guard::UnreadReceive;
 
 /// Returns under way at once.
 const RETURNS_AT_ONCE: usize = 64;
@@ -24,7 +24,7 @@ const RETURNS_AT_ONCE: usize = 64;
 const LAST_RETURNS_LIMIT: Duration = Duration::from_secs(2);
 
 /// Returns the messages of unread receives until `stop` is true, and then those that are left.
-pub async fn return_unread(
+pub(crate) async fn return_unread(
     router: Arc<Router>,
     unread: Arc<Mutex<mpsc::Receiver<UnreadReceive>>>,
     mut stop: watch::Receiver<bool>,
@@ -63,11 +63,8 @@ pub async fn return_unread(
 }
 
 /// Whether the partition has confirmed the return while it could still take the messages back. It may be repeated.
-pub async fn return_one(router: &Router, unread: UnreadReceive) -> bool {
-    let operation = Operation::ReturnUnread {
-        receive: unread.receive,
-        deliveries: Vec::new(),
-    };
+pub(crate) async fn return_one(router: &Router, unread: UnreadReceive) -> bool {
+    let operation = Operation::undo(unread.level, unread.receive, unread.deliveries.clone());
     let request = Request::new(unread.partition, unread.queue, operation);
     let returned = router.call(&request).await;
     if let Err(error) = &returned {

@@ -362,6 +362,7 @@ async fn an_older_router_gets_expired_dead_letters_in_a_form_that_it_can_decode(
             max: 1,
             visibility_timeout_ms: Some(1_000),
             attempt_id: None,
+            limit: None,
         };
         let receive = command(&dead, known_formats.into(), receive);
         let result = submit_as_outsider(&outsider, &replica, receive, known_formats).await;

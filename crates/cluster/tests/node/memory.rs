@@ -87,6 +87,7 @@ async fn short_polls_are_throttled_while_messages_wait_for_memory() {
     for number in 0..40 {
         let large = Outgoing {
             body: vec![number; 7_000].into(),
+            size_bytes: 7_000,
             ..message(number)
         };
         send(&node, &queue, vec![large]).await;

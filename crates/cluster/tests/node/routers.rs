@@ -8,11 +8,10 @@ use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_raft::Net;
 use hikyaku_test_node::{LinkState, NodeBuilder, Wires};
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
 
 use super::support::{
-    Expect, bodies, cluster, delete_all, disks, drain, leader_of, lose, message, queue, read_queue,
-    receive_operation, send, spawn_long_poll, start_ready, up_to, waiting,
+    Expect, bodies, cluster, delete_all, disks, drain, hosted, leader_of, lose, message, queue,
+    read_queue, send, spawn_long_poll, start_ready, up_to, waiting,
 };
 
 /// The id of the router.
@@ -143,6 +142,7 @@ async fn a_router_is_given_no_more_than_it_has_memory_for() {
     for number in 0..6 {
         let large = Outgoing {
             body: vec![number; MESSAGE_BYTES].into(),
+            size_bytes: MESSAGE_BYTES as u32,
             ..message(number)
         };
         send(&nodes[0], &orders, vec![large]).await;
@@ -154,7 +154,7 @@ async fn a_router_is_given_no_more_than_it_has_memory_for() {
     let_messages_return().await;
     let refused = router.receive(&orders, up_to(10)).await;
     let room = Err(ReceiveError::Call(CallError::NoRoom {
-        bytes: MESSAGE_BYTES + 8, // and when it was sent
+        bytes: MESSAGE_BYTES + hikyaku_queue::MESSAGE_OVERHEAD_BYTES,
     }));
     assert_eq!(refused.map(|received| received.len()), room);
     drop(held);
@@ -173,7 +173,7 @@ const POLLED_MEMORY_BYTES: usize = 21_000;
 type LongPoll = JoinHandle<Result<Vec<Received>, ReceiveError>>;
 
 /// Three long polls at a router, which get 30 messages. Each is offered the room that there is when it begins, so together
-/// they exceed it, and the leader trims the last response.
+/// they exceed it.
 async fn overfill_polls(
     router: &Arc<Node>,
     sender: &Node,
@@ -188,6 +188,7 @@ async fn overfill_polls(
     for first in [0, 10, 20] {
         let large = |number| Outgoing {
             body: vec![number; 1_000].into(),
+            size_bytes: 1_000,
             ..message(number)
         };
         send(sender, queue, (first..first + 10).map(large).collect()).await;
@@ -237,17 +238,13 @@ async fn long_polls_that_are_read_in_turn_hide_no_message() {
     );
 }
 
-/// A partition takes back no messages that it handed out twice, so no return of them may count as confirmed.
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_receive_that_was_retried_is_not_returnable() {
+async fn a_receive_that_was_retried_is_undone_by_its_guard() {
     let wires = Wires::default();
     let nodes = cluster(&wires, &disks()).await;
     let router = start_ready(NodeBuilder::router(Arc::new(wires.used_by(ROUTER)), ROUTER)).await;
     let orders = queue(&router, "orders", false).await;
     send(&router, &orders, vec![message(1), message(2)]).await;
-    let request = router.request(&orders, orders.descriptor.spread[0], receive_operation(1));
-    let first = router.router().call(&request).await.expect("received");
-    assert!(first.receive.returnable_until > Instant::now());
 
     for node in &nodes {
         wires.one_way(node.id(), ROUTER, LinkState::Drops);
@@ -259,8 +256,46 @@ async fn a_receive_that_was_retried_is_not_returnable() {
             wires.reset(ROUTER, node.id());
         }
     };
-    let (retried, ()) = tokio::join!(router.router().call(&request), recover);
-    let retried = retried.expect("received");
-    assert_eq!(retried.delivered.len(), 1);
-    assert!(retried.receive.returnable_until <= Instant::now());
+    let receive = router.receive_until(&orders, up_to(1), std::future::pending());
+    let (retried, ()) = tokio::join!(receive, recover);
+    assert_eq!(retried.expect("received").messages.len(), 1);
+    let_messages_return().await;
+    let again = router.received(&orders, up_to(10)).await;
+    let counts: Vec<u32> = again.iter().map(|message| message.receive_count).collect();
+    assert_eq!(counts, [1, 1]);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_batch_beyond_the_provisional_limit_is_received_whole_in_one_entry() {
+    let wires = Wires::default();
+    let nodes = cluster(&wires, &disks()).await;
+    let router = router(&wires).await;
+    let orders = queue(&router, "orders", false).await;
+    for number in 0..10 {
+        let large = Outgoing {
+            body: vec![number; 7_000].into(),
+            size_bytes: 7_000,
+            ..message(number)
+        };
+        send(&router, &orders, vec![large]).await;
+    }
+    let home = orders.descriptor.spread[0];
+    let applied_index = || {
+        nodes
+            .iter()
+            .map(|node| hosted(node, home).applied_index())
+            .max()
+    };
+    let_messages_return().await;
+    let before = applied_index();
+    assert_eq!(router.received(&orders, up_to(10)).await.len(), 10);
+    let_messages_return().await;
+    assert_eq!(applied_index(), before.map(|index| index + 1));
+
+    // The large response makes the next poll reserve memory, but only briefly.
+    let poll = spawn_long_poll(&router, &orders);
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    assert!(!poll.is_finished());
+    assert_eq!(router.body_memory_bytes(), 0);
+    assert!(nodes.iter().all(|node| node.body_memory_bytes() == 0));
 }

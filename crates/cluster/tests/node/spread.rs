@@ -253,7 +253,7 @@ async fn a_long_poll_fails_if_its_return_is_too_late() {
         tokio::time::sleep(Duration::from_millis(50)).await;
         let poll = router.receive_until(&queue, waiting(20), pending());
         let ((), polled) = tokio::join!(lose_responses(), poll);
-        match polled {
+        match polled.map(hikyaku_cluster::GuardedMessages::confirm) {
             Ok(received) => {
                 assert_eq!(bodies(&received), [number], "the poll hid its message");
                 delete_all(&router, &queue, &received).await;

@@ -119,6 +119,7 @@ pub fn receive_operation(max: u16) -> Operation {
         max,
         visibility_timeout_ms: None,
         attempt_id: None,
+        limit: None,
     }
 }
 

@@ -109,6 +109,7 @@ impl Gateway {
                 metrics: &self.metrics,
                 tally: &tally,
                 turn: &Turn::default(),
+                phase: None,
                 stop: &stop,
                 permits: Mutex::default(),
             };

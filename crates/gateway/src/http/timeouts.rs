@@ -20,6 +20,7 @@ use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
+use hikyaku_cluster::ReceiveGuard;
 use hikyaku_tasks::Mutex;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::time::{Instant, Sleep};
@@ -49,6 +50,8 @@ struct Shared {
     /// of the same kind by it.
     word: AtomicU64,
     must_finish: AtomicBool,
+    /// The receives whose response is not written yet. They are undone if the connection ends first.
+    unwritten: Mutex<Vec<ReceiveGuard>>,
     /// Locked by the connection's own task alone, so never contended.
     pre_auth: Mutex<PreAuthState>,
 }
@@ -77,6 +80,7 @@ impl Phase {
         Self(Arc::new(Shared {
             word: AtomicU64::new(0),
             must_finish: AtomicBool::new(false),
+            unwritten: Mutex::default(),
             pre_auth: Mutex::new(PreAuthState {
                 permit: pre_auth_memory.permit(),
                 authenticated: false,
@@ -89,7 +93,19 @@ impl Phase {
 
     /// The head of a request is complete.
     pub(crate) fn head_read(&self) {
+        // A client that pipelines requests may get the previous response without a complete flush.
+        self.confirm_receives();
         self.change(Wait::Body);
+    }
+
+    /// Keeps the guards of the current request's receives until its response is written.
+    pub(crate) fn confirm_after_flush(&self, guards: Vec<ReceiveGuard>) {
+        *self.0.unwritten.lock() = guards;
+    }
+
+    fn confirm_receives(&self) {
+        let guards = std::mem::take(&mut *self.0.unwritten.lock());
+        guards.into_iter().for_each(ReceiveGuard::confirm);
     }
 
     /// A request is complete and is being answered.
@@ -409,6 +425,10 @@ impl<Io: AsyncRead + AsyncWrite + Unpin> AsyncWrite for TimeoutStream<Io> {
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         let outcome = Pin::new(&mut self.io).poll_flush(cx);
+        // hyper flushes the stream only after it has written its whole buffer.
+        if matches!(outcome, Poll::Ready(Ok(()))) && self.phase.now().0 != Wait::Nothing {
+            self.phase.confirm_receives();
+        }
         if outcome.is_ready() {
             // hyper began to read the next request while this one was answered, and does not poll the read
             // again before bytes arrive. So the idle timeout is started here; the read reports it when it

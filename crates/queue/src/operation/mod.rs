@@ -18,7 +18,7 @@ use crate::slice::Slice;
 use crate::slice::dead_lettering::DeadLettering;
 use context::Context;
 
-pub(crate) use receive::{is_refused, repeated_receive};
+pub(crate) use receive::{is_refused, repeated_bytes, repeated_receive};
 pub(crate) use send::{accept, deduplicate_standard};
 
 /// Applies one operation; `None` if it is not an operation on a slice. `requests` is for the
@@ -37,14 +37,18 @@ pub(crate) fn apply(
             max,
             visibility_timeout_ms,
             attempt_id,
+            limit,
         } => receive::apply(
             slice,
             dead_lettering,
             processing,
             context,
-            *max,
-            *visibility_timeout_ms,
-            attempt_id.as_deref(),
+            receive::Parameters {
+                max: *max,
+                visibility_timeout_ms: *visibility_timeout_ms,
+                attempt_id: attempt_id.as_deref(),
+                limit: *limit,
+            },
         ),
         Operation::Delete { handles } => delete::apply(slice, processing, context, handles),
         Operation::ChangeVisibility { changes } => {
@@ -54,6 +58,10 @@ pub(crate) fn apply(
             receive,
             deliveries,
         } => return_unread::apply(slice, requests, context, *receive, deliveries),
+        Operation::UndoReceive {
+            receive,
+            deliveries,
+        } => return_unread::undo(slice, requests, context, *receive, deliveries),
         Operation::AskEmpty => Reply::Emptiness {
             empty: slice.is_empty(),
         },

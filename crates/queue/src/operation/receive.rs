@@ -2,7 +2,7 @@
 //! received too often become dead letters instead.
 
 use super::context::Context;
-use crate::batch::ReceiveBudget;
+use crate::batch::{ByteLimit, MESSAGE_OVERHEAD_BYTES, ReceiveBudget};
 use crate::format::Feature;
 use crate::handle::ReceiptHandle;
 use crate::ids::{PackedName, RequestId};
@@ -12,19 +12,39 @@ use crate::slice::dead_lettering::DeadLettering;
 use crate::slice::fifo::Fifo;
 use crate::slice::{Messages, Slice};
 
+/// The fields of [`crate::Operation::Receive`].
+#[derive(Clone, Copy)]
+pub(super) struct Parameters<'a> {
+    pub max: u16,
+    pub visibility_timeout_ms: Option<u64>,
+    pub attempt_id: Option<&'a str>,
+    pub limit: Option<ByteLimit>,
+}
+
 pub(super) fn apply(
     slice: &mut Slice,
     dead_lettering: &mut DeadLettering,
     processing: &mut Processing,
     context: &Context,
-    max: u16,
-    visibility_timeout_ms: Option<u64>,
-    attempt_id: Option<&str>,
+    parameters: Parameters<'_>,
 ) -> Reply {
+    let Parameters {
+        max,
+        visibility_timeout_ms,
+        attempt_id,
+        limit: byte_limit,
+    } = parameters;
     if slice.descriptor.paused.queue {
         return Reply::Received(Vec::new());
     }
     let now = context.applied.now;
+    // An attempt is repeated completely or not at all.
+    if let Some(byte_limit) = byte_limit
+        && let Some(bytes) = attempt_id.and_then(|id| repeated_bytes(slice, id, now))
+        && bytes > u64::from(byte_limit.bytes)
+    {
+        return Reply::TooLarge { bytes };
+    }
     let timeout_ms = visibility_timeout_ms.unwrap_or(slice.descriptor.visibility_timeout_ms);
     let visible_at = now.saturating_add(timeout_ms);
     let limit = u64::from(slice.descriptor.in_flight_limit);
@@ -32,7 +52,8 @@ pub(super) fn apply(
     let is_over_limit = room == 0 && slice.limits().max_in_flight.is_none();
     let room = room.min(slice.allowance(now));
     let max = usize::from(max.min(slice.options().batch_size()));
-    let budget = &mut ReceiveBudget::new(max.min(usize::try_from(room).unwrap_or(usize::MAX)));
+    let max = max.min(usize::try_from(room).unwrap_or(usize::MAX));
+    let budget = &mut ReceiveBudget::new(max, byte_limit);
     let taken = match &mut slice.messages {
         // AWS refuses on a standard queue and answers nothing on a FIFO queue.
         Messages::Standard(_) if is_over_limit => return Reply::OverInFlightLimit,
@@ -54,6 +75,11 @@ pub(super) fn apply(
             fifo.receive(budget, now, visible_at, dead_lettering)
         }
     };
+    if let Some(bytes) = budget.rejected_bytes
+        && taken.is_empty()
+    {
+        return Reply::TooLarge { bytes };
+    }
     slice.take_tokens(taken.len(), now);
     let redelivered = taken.iter().filter(|(name, tracked)| {
         tracked.receive_count > 1
@@ -150,6 +176,22 @@ pub(crate) fn repeated_receive(slice: &Slice, id: &str, now: u64) -> Option<Requ
             fifo.attempts.receive(id)
         }
     }
+}
+
+/// What the messages count towards a byte limit that a receive with the attempt id `id` would repeat.
+pub(crate) fn repeated_bytes(slice: &Slice, id: &str, now: u64) -> Option<u64> {
+    let Messages::Fifo(fifo) = &slice.messages else {
+        return None;
+    };
+    let messages = still_in_flight(fifo, id, now)?;
+    let sizes = messages
+        .iter()
+        .map(|(name, _)| u64::from(fifo.sizes().estimate(*name)));
+    Some(
+        sizes
+            .map(|bytes| bytes + MESSAGE_OVERHEAD_BYTES as u64)
+            .sum(),
+    )
 }
 
 /// Whether a receive with the attempt id `id` is refused, because a message of the attempt was

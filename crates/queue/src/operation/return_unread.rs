@@ -7,7 +7,7 @@
 //! visibility timeout.
 //!
 //! A router that cancelled a receive before its answer came does not know what was handed out. It
-//! names no deliveries, and all of them are taken back.
+//! names no deliveries, and all of them are taken back. With `UndoReceive`, its own retries do not prevent that.
 //!
 //! A delivery is identified by its receive number, which no later delivery of the message has. A
 //! second return finds no answer and changes nothing. The receive attempt is kept, but its messages
@@ -19,7 +19,7 @@ use super::context::Context;
 use crate::ids::{Name, PackedName, RequestId};
 use crate::messages::tracked::TrackedMessage;
 use crate::reply::{Delivery, Reply};
-use crate::requests::Requests;
+use crate::requests::{Given, Requests};
 use crate::slice::Slice;
 
 pub(super) fn apply(
@@ -29,8 +29,48 @@ pub(super) fn apply(
     receive: RequestId,
     deliveries: &[(Name, u32)],
 ) -> Reply {
-    let now = context.applied.now;
-    let given = requests.given_once(receive, now).unwrap_or_default();
+    for delivery in forget_unread(requests, context, receive, deliveries, Given::Once) {
+        take_back(slice, context, &delivery);
+    }
+    Reply::Returned
+}
+
+/// Applies [`crate::Operation::UndoReceive`].
+pub(super) fn undo(
+    slice: &mut Slice,
+    requests: &mut Requests,
+    context: &Context,
+    receive: RequestId,
+    deliveries: &[(Name, u32)],
+) -> Reply {
+    let at_most = if deliveries.is_empty() {
+        Given::ToRetries
+    } else {
+        Given::Once
+    };
+    let unread = forget_unread(requests, context, receive, deliveries, at_most);
+    let mut returned = Vec::new();
+    for delivery in &unread {
+        returned.extend(latest(slice, context, delivery));
+        take_back(slice, context, delivery);
+    }
+    if let Some(first) = unread.first() {
+        slice.refund_tokens(&returned, first.receipt.received_at, context.applied.now);
+    }
+    Reply::Returned
+}
+
+/// Lists the deliveries to take back. If there are any, it forgets the response to their receive.
+fn forget_unread(
+    requests: &mut Requests,
+    context: &Context,
+    receive: RequestId,
+    deliveries: &[(Name, u32)],
+    at_most: Given,
+) -> Vec<Delivery> {
+    let given = requests
+        .deliveries(receive, at_most, context.applied.now)
+        .unwrap_or_default();
     let deliveries: BTreeSet<(Name, u32)> = deliveries.iter().copied().collect();
     let unread: Vec<Delivery> = given
         .into_iter()
@@ -40,14 +80,10 @@ pub(super) fn apply(
                 || deliveries.contains(&(given.name, given.receipt.receive_number))
         })
         .collect();
-    if unread.is_empty() {
-        return Reply::Returned;
+    if !unread.is_empty() {
+        requests.forget(receive);
     }
-    requests.forget(receive);
-    for delivery in unread {
-        take_back(slice, context, &delivery);
-    }
-    Reply::Returned
+    unread
 }
 
 fn take_back(slice: &mut Slice, context: &Context, delivery: &Delivery) {

@@ -311,7 +311,9 @@ impl Partition {
         if has_taken_effect(&reply) {
             self.requests.remember(command, &reply);
         }
-        if let Some(first) = repeated {
+        if let Some(first) = repeated
+            && !matches!(reply, Reply::TooLarge { .. })
+        {
             self.requests.mark_given_again(first);
             self.requests.mark_given_again(command.request_id);
         }
@@ -538,7 +540,7 @@ fn has_taken_effect(reply: &Reply) -> bool {
         Reply::Removed(found) | Reply::Moved(found) => found.contains(&true),
         Reply::TargetNeeded { .. } | Reply::MoveBlocked(_) | Reply::NoMoveTask => false,
         Reply::OverInFlightLimit | Reply::TakesNoSends | Reply::Emptiness { .. } => false,
-        Reply::AttemptSpent => false,
+        Reply::AttemptSpent | Reply::TooLarge { .. } => false,
         _ => true,
     }
 }

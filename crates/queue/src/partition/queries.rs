@@ -4,6 +4,7 @@ use crate::slice::Messages;
 use crate::slice::fair::FairGroups;
 
 use super::{Hosted, Partition};
+use crate::batch::{MESSAGE_OVERHEAD_BYTES, RECEIVE_BYTES, SQS_BATCH_SIZE};
 use crate::descriptor::Descriptor;
 use crate::format::Feature;
 use crate::ids::{Name, PackedName, QueueId, RequestId};
@@ -45,6 +46,32 @@ impl Partition {
                 || (self.format_level().supports(Feature::SqsDeliveryRules)
                     && operation::is_refused(slice, attempt_id))
         })
+    }
+
+    /// The byte limit that a receive of `max` messages is likely to need, by the mean size of the queue's messages.
+    pub fn expected_bytes(
+        &self,
+        queue: QueueId,
+        max: u64,
+        attempt_id: Option<&str>,
+        now: u64,
+    ) -> u64 {
+        let Some(slice) = self.slice(queue) else {
+            return 0;
+        };
+        if let Some(bytes) = attempt_id.and_then(|id| operation::repeated_bytes(slice, id, now)) {
+            return bytes;
+        }
+        let stored: u64 = slice.by_priority().map(Messages::len).sum();
+        let stored_bytes: u64 = slice
+            .by_priority()
+            .map(|messages| messages.sizes().total())
+            .sum();
+        let mean_bytes = stored_bytes.div_ceil(stored.max(1));
+        let largest_batch = (RECEIVE_BYTES as u64)
+            .div_ceil(mean_bytes.max(1))
+            .max(SQS_BATCH_SIZE.into());
+        max.min(stored).min(largest_batch) * (mean_bytes + MESSAGE_OVERHEAD_BYTES as u64)
     }
 
     /// Whether the answer to this request is kept. The leader proposes such a retry even if there is

@@ -3,9 +3,12 @@
 //! The limits of message groups apply to the default priority only. The two options exclude each other, but messages of other
 //! priorities can remain from before. Every query may be ahead of the last advance.
 
+use std::collections::BTreeMap;
+
 use super::Slice;
 use crate::ids::PackedName;
 use crate::limits::{DeliveryLimits, Limit, Rate};
+use crate::messages::tracked::TrackedMessage;
 use crate::send_message::SendMessage;
 use crate::slice::group_rates::GroupRates;
 use crate::slice::messages::Messages;
@@ -94,6 +97,38 @@ impl Slice {
                 .bucket
                 .get_or_insert_default()
                 .take(rate, deliveries, now);
+        }
+    }
+
+    /// Refunds the tokens that the queue and its groups spent at `taken_at` on messages that are still here.
+    pub fn refund_tokens(
+        &mut self,
+        returned: &[(PackedName, TrackedMessage)],
+        taken_at: u64,
+        now: u64,
+    ) {
+        if let Some(state) = &mut self.option_state
+            && let Some(rate) = state.options.limits.rate
+            && let Some(bucket) = &mut state.bucket
+        {
+            bucket.refund(rate, returned.len(), taken_at, now);
+        }
+        let mut tokens_by_slot: BTreeMap<u32, usize> = BTreeMap::new();
+        for (name, tracked) in returned {
+            let slot = match self.with(*name) {
+                messages if messages.group_rates().is_none() => None,
+                Messages::Standard(_) => tracked.fair_group(),
+                Messages::Fifo(_) => Some(tracked.group),
+            };
+            if let Some(slot) = slot {
+                *tokens_by_slot.entry(slot).or_default() += 1;
+            }
+        }
+        for (slot, tokens) in tokens_by_slot {
+            match &mut self.messages {
+                Messages::Standard(standard) => standard.refund_tokens(slot, tokens, taken_at, now),
+                Messages::Fifo(fifo) => fifo.refund_tokens(slot, tokens, taken_at, now),
+            }
         }
     }
 

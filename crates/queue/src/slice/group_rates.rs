@@ -99,6 +99,14 @@ impl GroupRates {
         bucket.empty_until(self.rate, now)
     }
 
+    /// See [`TokenBucket::refund`].
+    pub fn refund(&mut self, key: &Arc<str>, tokens: usize, taken_at: u64, now: u64) {
+        if let Some(mut bucket) = self.buckets.get(&**key).copied() {
+            bucket.refund(self.rate, tokens, taken_at, now);
+            self.put(Arc::clone(key), bucket);
+        }
+    }
+
     /// Takes tokens until a group's bucket lacks at least so many ticks, and returns [`Self::empty_until`].
     pub fn drain_to(&mut self, key: &Arc<str>, missing_ticks: u64, now: u64) -> Option<u64> {
         let mut bucket = self.bucket(key);

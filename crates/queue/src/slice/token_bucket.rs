@@ -36,6 +36,14 @@ impl TokenBucket {
         self.full_at_tick = from.saturating_add(tokens as u64 * token_ticks(rate));
     }
 
+    /// Refunds tokens, less what the bucket has gained since they were taken. Without the take, the bucket may have been
+    /// full and gained nothing, so a larger refund could exceed the rate.
+    pub fn refund(&mut self, rate: Rate, tokens: usize, taken_at: u64, now: u64) {
+        let gained_ticks = tick(rate, now.saturating_sub(taken_at));
+        let ticks = (tokens as u64 * token_ticks(rate)).saturating_sub(gained_ticks);
+        self.full_at_tick -= ticks.min(self.missing_ticks(rate, now));
+    }
+
     /// The bucket for another rate that has the same tokens at `now`, including a part of one. `None` if either is full.
     pub fn converted(self, from: Rate, to: Rate, now: u64) -> Option<Self> {
         let missing_before = self.missing_ticks(from, now);

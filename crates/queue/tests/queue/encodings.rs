@@ -76,6 +76,7 @@ fn operations() -> Vec<Operation> {
             max: 10,
             visibility_timeout_ms: Some(0),
             attempt_id: Some("a".to_owned()),
+            limit: None,
         },
         Operation::Delete {
             handles: vec![handle()],

@@ -51,6 +51,7 @@ fn the_encoding_of_a_large_receive_is_pinned() {
         max: 1_000,
         visibility_timeout_ms: None,
         attempt_id: None,
+        limit: None,
     });
     let bytes = command.encode();
     assert!(bytes.ends_with(&[2, 0xe8, 7, 0, 0]));

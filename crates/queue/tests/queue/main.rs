@@ -6,6 +6,7 @@
 )]
 
 mod blocked;
+mod byte_limits;
 mod clock_steps;
 mod dead_letters;
 mod debounce;

@@ -58,6 +58,7 @@ pub fn receive_operation() -> Operation {
         max: 10,
         visibility_timeout_ms: None,
         attempt_id: None,
+        limit: None,
     }
 }
 

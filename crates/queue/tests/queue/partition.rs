@@ -12,6 +12,7 @@ fn receive() -> Operation {
         max: 10,
         visibility_timeout_ms: None,
         attempt_id: None,
+        limit: None,
     }
 }
 

@@ -301,6 +301,7 @@ impl Script {
                 max: if self.one_size { *max } else { 10.min(*max) },
                 visibility_timeout_ms: *timeout,
                 attempt_id: attempt.map(|attempt| format!("attempt {attempt}")),
+                limit: None,
             },
             Step::Delete(picks) => {
                 let handles = picks.iter().map(|pick| Some(self.delivery(pick)?.receipt));

@@ -178,6 +178,7 @@ fn refuses_receives_at_the_in_flight_limit_until_one_is_deleted() {
         max: 1,
         visibility_timeout_ms: None,
         attempt_id: None,
+        limit: None,
     };
     assert_eq!(queue.apply(2, receive), Reply::OverInFlightLimit);
     assert!(!queue.partition.has_candidate(QUEUE, 2));

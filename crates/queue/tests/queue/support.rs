@@ -295,6 +295,7 @@ impl Queue {
             max,
             visibility_timeout_ms: timeout,
             attempt_id,
+            limit: None,
         };
         match self.apply(now, operation) {
             Reply::Received(deliveries) => deliveries,
@@ -369,6 +370,7 @@ impl Queue {
             max: 10,
             visibility_timeout_ms: None,
             attempt_id: attempt.map(str::to_owned),
+            limit: None,
         })
     }
 

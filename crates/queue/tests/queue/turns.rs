@@ -121,6 +121,7 @@ impl Cluster {
                 max,
                 visibility_timeout_ms: Some(90 * SECOND),
                 attempt_id: None,
+                limit: None,
             },
         ) {
             Reply::Received(deliveries) => deliveries,

@@ -10,29 +10,32 @@ use futures_util::future::join_all;
 use hikyaku_metadata::QueueRecord;
 use tokio::time::timeout;
 
-use super::{ReceiveError, ReceiveRequest, Received};
+use super::receive::response_bytes_max;
+use super::{GuardedMessages, ReceiveError, ReceiveRequest};
 use crate::node::Node;
+use crate::receive_guard::UNREAD_IN_REQUEST;
+use crate::router::CallError;
 use crate::router::return_unread::return_one;
-use crate::router::{CallError, UNREAD_IN_REQUEST};
 
 /// How long the partitions may take to confirm that they have the messages back.
 const CONFIRMATION_LIMIT: Duration = Duration::from_secs(1);
 
 impl Node {
     /// Like [`Self::receive`], and ends early with `interruption`. It returns no messages only if it has certainly kept none,
-    /// and is unavailable otherwise.
+    /// and is unavailable otherwise. The caller confirms the guards once it has written its response.
     pub async fn receive_until(
         &self,
         queue: &QueueRecord,
         request: ReceiveRequest,
         interruption: impl Future<Output = ()>,
-    ) -> Result<Vec<Received>, ReceiveError> {
+    ) -> Result<GuardedMessages, ReceiveError> {
+        let bytes_max = response_bytes_max(&request);
         let receive = async {
             tokio::select! {
                 // Messages that have arrived are delivered even while the server stops.
                 biased;
-                received = self.receive(queue, request) => {
-                    if !received.as_ref().is_ok_and(Vec::is_empty) {
+                received = self.receive_guarded(queue, request, bytes_max) => {
+                    if !received.as_ref().is_ok_and(|received| received.messages.is_empty()) {
                         return received;
                     }
                 }
@@ -40,11 +43,11 @@ impl Node {
             }
             let unread = UNREAD_IN_REQUEST.with(RefCell::take).into_iter();
             if unread.len() == 0 {
-                return Ok(Vec::new());
+                return Ok(GuardedMessages::default());
             }
             let returns = join_all(unread.map(|unread| return_one(self.router(), unread)));
             match timeout(CONFIRMATION_LIMIT, returns).await {
-                Ok(confirmed) if !confirmed.contains(&false) => Ok(Vec::new()),
+                Ok(confirmed) if !confirmed.contains(&false) => Ok(GuardedMessages::default()),
                 Ok(_) | Err(_) => Err(CallError::Unavailable { no_effect: false }.into()),
             }
         };

@@ -19,11 +19,7 @@ const SHARED_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 impl Receive<'_> {
     /// Waits for the messages of a queue with one partition.
-    pub(super) async fn wait_at_one(
-        &self,
-        pending: &mut PendingReceive<'_>,
-        partition: PartitionId,
-    ) {
+    pub(super) async fn wait_at_one(&self, pending: &mut PendingReceive, partition: PartitionId) {
         let list = self.node.wait_lists().of(self.queue);
         let attempt = self.attempt_id();
         let permit = match self.join(&list) {
@@ -54,7 +50,7 @@ impl Receive<'_> {
     /// Waits until one of several partitions offers messages, and receives there.
     pub(super) async fn wait_at_several(
         &self,
-        pending: &mut PendingReceive<'_>,
+        pending: &mut PendingReceive,
         attempt: Option<&str>,
     ) {
         let list = self.node.wait_lists().of(self.queue);
@@ -101,7 +97,7 @@ impl Receive<'_> {
     }
 
     /// Adds offered messages that no other poll waits for.
-    async fn fill_from_offers(&self, pending: &mut PendingReceive<'_>, list: &WaitList) {
+    async fn fill_from_offers(&self, pending: &mut PendingReceive, list: &WaitList) {
         let mut ends = Some(Instant::now() + FILL_TIMEOUT);
         loop {
             let at_once = self.partitions_at_once(self.missing(pending));
@@ -123,12 +119,7 @@ impl Receive<'_> {
     }
 
     /// Ends a poll whose wait is over. One check of the leaders serves all polls that began before the check.
-    async fn expire(
-        &self,
-        pending: &mut PendingReceive<'_>,
-        list: &WaitList,
-        attempt: Option<&str>,
-    ) {
+    async fn expire(&self, pending: &mut PendingReceive, list: &WaitList, attempt: Option<&str>) {
         let began = self.until - self.request.wait;
         if !list.was_empty_after(began) {
             let _guard = timeout(SHARED_CHECK_TIMEOUT, list.empty_check.lock()).await;
@@ -144,7 +135,7 @@ impl Receive<'_> {
     }
 
     /// Receives without waiting. Returns whether the queue is empty, as far as its leaders respond.
-    async fn check_leaders(&self, pending: &mut PendingReceive<'_>, attempt: Option<&str>) -> bool {
+    async fn check_leaders(&self, pending: &mut PendingReceive, attempt: Option<&str>) -> bool {
         let max = self.request.max;
         let mut partitions = self.in_random_order(self.queue.visited().collect());
         if let [only] = partitions[..] {
@@ -180,10 +171,7 @@ impl Receive<'_> {
 }
 
 /// Adds the response to a check, and returns whether it is empty. A long poll does not fail at the in-flight limit.
-fn add_checked(
-    pending: &mut PendingReceive<'_>,
-    answer: Result<PartitionAnswer, CallError>,
-) -> bool {
+fn add_checked(pending: &mut PendingReceive, answer: Result<PartitionAnswer, CallError>) -> bool {
     let is_empty = outcome_of(&answer) == Outcome::Empty;
     pending.add(if is_empty {
         Ok(PartitionAnswer::Empty)

@@ -21,6 +21,7 @@ use hikyaku_queue::{
 use crate::consumer::Consumer;
 use crate::limits::body_memory::BodyPermit;
 use crate::node::Node;
+use crate::receive_guard::ReceiveGuard;
 use crate::router::{CallError, Request};
 
 /// A message to send.
@@ -93,6 +94,23 @@ pub struct Received {
     pub is_expired: bool,
     /// The latest redrive of the message. A redriven message has a new id.
     pub redriven: Option<Redriven>,
+}
+
+/// Received messages that return to their queue, uncounted, unless their guards are confirmed.
+#[derive(Debug, Default)]
+pub struct GuardedMessages {
+    /// The messages.
+    pub messages: Vec<Received>,
+    /// One for each partition that the messages came from.
+    pub guards: Vec<ReceiveGuard>,
+}
+
+impl GuardedMessages {
+    /// Confirms all guards, for a consumer in this process.
+    pub fn confirm(self) -> Vec<Received> {
+        self.guards.into_iter().for_each(ReceiveGuard::confirm);
+        self.messages
+    }
 }
 
 /// A redrive of a message.

@@ -1,18 +1,24 @@
 //! One receive at one partition.
+//!
+//! It begins with a provisional byte limit. If the leader has more than that, the receive reserves memory, and tries again
+//! without waiting for messages.
 
 use std::time::Duration;
 
-use hikyaku_queue::{Operation, PartitionId, Reply};
+use hikyaku_queue::{
+    Feature, MESSAGE_OVERHEAD_BYTES, Operation, PartitionId, Reply, SQS_BATCH_SIZE,
+};
 use tokio::time::Instant;
 
-use super::pending_receive::{Batch, PartitionAnswer};
+use super::pending_receive::PartitionAnswer;
 use super::receive::Receive;
 use super::unexpected;
 use crate::digest_prefix;
 use crate::encryption::cipher::is_ciphertext;
-use crate::limits::body_memory::BodyPermit;
+use crate::limits::body_memory::SMALL_BYTES;
+use crate::limits::response_room::{FORECAST_LIFE, ResponseRoom, with_margin};
 use crate::partition::Delivered;
-use crate::router::{CallError, Request, UnreadReceive};
+use crate::router::{CallError, Request};
 
 /// How long a receive that does not wait for messages waits for memory. Then its client is told to try again.
 const MEMORY_TIMEOUT: Duration = Duration::from_secs(1);
@@ -30,30 +36,96 @@ impl Receive<'_> {
         wait: Duration,
         attempt: Option<&str>,
     ) -> Result<PartitionAnswer, CallError> {
-        let router = self.node.router();
-        let until = Instant::now() + wait.max(MEMORY_TIMEOUT);
-        let mut room: Option<BodyPermit> = None;
+        let began = Instant::now();
+        let mut left = wait;
         loop {
-            let kept = room.as_ref().map_or(0, BodyPermit::bytes);
-            let left = wait.min(until.saturating_duration_since(Instant::now()));
-            let answer = self.receive_once(partition, max, left, attempt, kept).await;
-            let Err(CallError::NoRoom { bytes }) = answer else {
-                return answer;
+            let room = if (max > 0 || attempt.is_some()) && self.has_byte_limits() {
+                let forecast = self.node.router().forecasts.bytes(self.queue.id);
+                ResponseRoom::provisional(
+                    self.memory,
+                    forecast.min(self.memory.response_bytes_max()),
+                )
+            } else {
+                ResponseRoom::default()
             };
-            if bytes > self.memory.response_bytes_max() {
-                return answer;
+            let parked = if room.reserved.is_some() {
+                left.min(FORECAST_LIFE)
+            } else {
+                left
+            };
+            let response = match self
+                .receive_once(partition, max, parked, attempt, room)
+                .await
+            {
+                Err(CallError::NoRoom { bytes }) => {
+                    let until = (began + wait).max(Instant::now() + MEMORY_TIMEOUT);
+                    // Boxed, because it would enlarge the future of every idle poll.
+                    Box::pin(self.receive_reserved(partition, max, attempt, bytes, until)).await
+                }
+                Ok(PartitionAnswer::Empty) if parked < left => Ok(PartitionAnswer::Empty),
+                response => return response,
+            };
+            left = wait.saturating_sub(began.elapsed());
+            match response {
+                _ if left.is_zero() => return response,
+                Ok(PartitionAnswer::Empty | PartitionAnswer::OverInFlightLimit) => {}
+                Err(CallError::Overloaded) => tokio::time::sleep(MEMORY_PAUSE).await,
+                response => return response,
             }
-            drop(room);
-            // The memory may be short on the leader's node. Each attempt costs a log entry there, and another
-            // one to return the messages.
-            tokio::time::sleep(MEMORY_PAUSE).await;
-            let found = self.memory.wait_for(bytes, until).await;
-            let Some(found) = found.filter(|_| Instant::now() < until) else {
-                return answer;
-            };
-            // A leader here counts the memory itself.
-            room = Some(found).filter(|_| !router.leads(partition));
         }
+    }
+
+    /// Reserves memory for a response of about `expected_bytes`, or for a part of it, and receives without waiting for
+    /// messages. It waits for memory until `until`.
+    async fn receive_reserved(
+        &self,
+        partition: PartitionId,
+        max: u16,
+        attempt: Option<&str>,
+        expected_bytes: usize,
+        until: Instant,
+    ) -> Result<PartitionAnswer, CallError> {
+        let has_byte_limits = self.has_byte_limits();
+        let bytes_max = self.memory.response_bytes_max();
+        let wanted_bytes = with_margin(expected_bytes).max(SMALL_BYTES).min(bytes_max);
+        // Without byte limits, the leader has reported the size of one message, and is returning that message.
+        let mut must_pause = !has_byte_limits;
+        let mut least_bytes = expected_bytes;
+        if has_byte_limits {
+            least_bytes = expected_bytes
+                .div_ceil(max.clamp(1, SQS_BATCH_SIZE).into())
+                .min(bytes_max);
+        }
+        while least_bytes <= bytes_max && Instant::now() < until {
+            if must_pause {
+                tokio::time::sleep(MEMORY_PAUSE).await;
+            }
+            let Some(reserved) = self.memory.wait_for(least_bytes, wanted_bytes, until).await
+            else {
+                break;
+            };
+            let mut room = ResponseRoom::reserved(reserved, least_bytes);
+            room.limit = room.limit.filter(|_| has_byte_limits);
+            match self
+                .receive_once(partition, max, Duration::ZERO, attempt, room)
+                .await
+            {
+                Err(CallError::NoRoom { bytes }) => {
+                    // If the reservation here was large enough, the leader's node is short of memory.
+                    must_pause = !has_byte_limits || bytes <= least_bytes;
+                    least_bytes = bytes;
+                }
+                response => return response,
+            }
+        }
+        Err(CallError::NoRoom { bytes: least_bytes })
+    }
+
+    fn has_byte_limits(&self) -> bool {
+        self.node
+            .catalogue()
+            .formats()
+            .supports(Feature::ByteLimits)
     }
 
     async fn receive_once(
@@ -62,7 +134,7 @@ impl Receive<'_> {
         max: u16,
         wait: Duration,
         attempt: Option<&str>,
-        room_bytes: usize,
+        room: ResponseRoom,
     ) -> Result<PartitionAnswer, CallError> {
         let request = Request {
             partition,
@@ -72,10 +144,11 @@ impl Receive<'_> {
                 max,
                 visibility_timeout_ms: self.request.visibility_timeout_ms,
                 attempt_id: attempt.map(str::to_owned),
+                limit: room.limit,
             },
             bodies: Vec::new(),
             wait,
-            room_bytes,
+            room,
             consumer: self.request.consumer.clone(),
             forced: false,
         };
@@ -84,17 +157,26 @@ impl Receive<'_> {
             .router()
             .call_within(&request, self.memory)
             .await?;
+        // Frees what is left of the reservation.
+        drop(request);
         match routed.reply {
             Reply::Received(_) if routed.delivered.is_empty() => Ok(PartitionAnswer::Empty),
             Reply::Received(_) => {
-                let (receive, mut delivered) = (routed.receive, routed.delivered);
+                let mut delivered = routed.delivered;
+                let sizes = delivered
+                    .iter()
+                    .map(|message| message.body.len() + MESSAGE_OVERHEAD_BYTES);
+                self.node
+                    .router()
+                    .forecasts
+                    .record(self.queue.id, sizes.sum());
                 for message in &mut delivered {
                     message.digest = digest_prefix::take(&mut message.body);
                 }
                 if delivered.iter().any(|it| is_ciphertext(&it.body)) {
-                    self.decrypt(receive, &mut delivered).await?;
+                    self.decrypt(&mut delivered).await?;
                 }
-                Ok(PartitionAnswer::Messages(Batch { receive, delivered }))
+                Ok(PartitionAnswer::Messages(delivered))
             }
             Reply::OverInFlightLimit => Ok(PartitionAnswer::OverInFlightLimit),
             Reply::AttemptSpent => Ok(PartitionAnswer::AttemptSpent),
@@ -103,12 +185,7 @@ impl Receive<'_> {
     }
 
     /// If this fails or is cancelled, the messages return to their queue, uncounted.
-    async fn decrypt(
-        &self,
-        receive: UnreadReceive,
-        messages: &mut [Delivered],
-    ) -> Result<(), CallError> {
-        let guard = self.node.router().guard_unread(receive);
+    async fn decrypt(&self, messages: &mut [Delivered]) -> Result<(), CallError> {
         for message in messages {
             let is_encrypted = is_ciphertext(&message.body);
             let keys = &self.node.view().keys;
@@ -118,7 +195,6 @@ impl Receive<'_> {
                 keys.open_unless_lost(digest).await?;
             }
         }
-        guard.answered();
         Ok(())
     }
 }

@@ -2,12 +2,12 @@
 
 use super::ReceiveError;
 use crate::partition::Delivered;
-use crate::router::{CallError, Router, UnreadReceive};
+use crate::router::CallError;
 
 /// What one partition answered.
 pub enum PartitionAnswer {
     /// It handed these messages out.
-    Messages(Batch),
+    Messages(Vec<Delivered>),
     /// It has nothing to hand out now.
     Empty,
     /// As many messages are in flight there as may be.
@@ -16,49 +16,37 @@ pub enum PartitionAnswer {
     AttemptSpent,
 }
 
-/// Messages of one partition, and the receive by which they can be returned.
-pub struct Batch {
-    pub receive: UnreadReceive,
-    pub delivered: Vec<Delivered>,
-}
-
 /// The messages and other answers of a receive that is under way. Dropped before [`PendingReceive::finish`],
 /// it returns its messages to their queue, uncounted.
-pub struct PendingReceive<'a> {
-    router: &'a Router,
-    batches: Vec<Batch>,
+#[derive(Default)]
+pub struct PendingReceive {
+    messages: Vec<Delivered>,
     empty: EmptyAnswers,
 }
 
-impl<'a> PendingReceive<'a> {
-    /// No partition has answered yet.
-    pub fn new(router: &'a Router) -> Self {
-        Self {
-            router,
-            batches: Vec::new(),
-            empty: EmptyAnswers::default(),
-        }
-    }
-
+impl PendingReceive {
     /// Takes in a partition's answer.
     pub fn add(&mut self, answer: Result<PartitionAnswer, CallError>) {
-        self.batches.extend(self.empty.add(answer));
+        match self.empty.add(answer) {
+            Some(batch) if self.messages.is_empty() => self.messages = batch,
+            Some(batch) => self.messages.extend(batch),
+            None => {}
+        }
     }
 
     /// How many messages there are.
     pub fn len(&self) -> usize {
-        self.batches.iter().map(|batch| batch.delivered.len()).sum()
+        self.messages.len()
     }
 
     /// The size of their stored bodies.
     pub fn bytes(&self) -> usize {
-        let messages = self.batches.iter().flat_map(|batch| &batch.delivered);
-        messages.map(|message| message.body.len()).sum()
+        self.messages.iter().map(|message| message.body.len()).sum()
     }
 
     /// Whether there is none.
     pub fn is_empty(&self) -> bool {
-        self.batches.is_empty()
+        self.messages.is_empty()
     }
 
     /// Whether other partitions would fail too: the queue was deleted, or a key is unavailable.
@@ -67,20 +55,11 @@ impl<'a> PendingReceive<'a> {
     }
 
     /// The messages. When there are none, the result that the empty answers make together.
-    pub fn finish(mut self) -> Result<Vec<Delivered>, ReceiveError> {
+    pub fn finish(self) -> Result<Vec<Delivered>, ReceiveError> {
         if self.is_empty() {
             return self.empty.result();
         }
-        let batches = std::mem::take(&mut self.batches);
-        Ok(batches.into_iter().flat_map(|it| it.delivered).collect())
-    }
-}
-
-impl Drop for PendingReceive<'_> {
-    fn drop(&mut self) {
-        for batch in &self.batches {
-            self.router.return_unread(batch.receive);
-        }
+        Ok(self.messages)
     }
 }
 
@@ -97,7 +76,7 @@ struct EmptyAnswers {
 
 impl EmptyAnswers {
     /// Notes an answer; messages pass through.
-    fn add(&mut self, answer: Result<PartitionAnswer, CallError>) -> Option<Batch> {
+    fn add(&mut self, answer: Result<PartitionAnswer, CallError>) -> Option<Vec<Delivered>> {
         match answer {
             Ok(PartitionAnswer::Messages(batch)) => return Some(batch),
             Ok(PartitionAnswer::Empty) => self.answered = true,

@@ -20,7 +20,7 @@ use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueKind, RECEIVE_BYTES, S
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::pending_receive::{PartitionAnswer, PendingReceive};
-use super::{ReceiveError, ReceiveRequest, Received, Redriven, UNFOUNDED};
+use super::{GuardedMessages, ReceiveError, ReceiveRequest, Received, Redriven, UNFOUNDED};
 use crate::limits::body_memory::BodyMemory;
 use crate::node::Node;
 use crate::partition::Delivered;
@@ -51,10 +51,7 @@ impl Node {
         queue: &QueueRecord,
         request: ReceiveRequest,
     ) -> Result<Vec<Received>, ReceiveError> {
-        let bytes_max = match request.max > SQS_BATCH_SIZE {
-            true => LARGE_BATCH_BYTES_MAX,
-            false => usize::MAX,
-        };
+        let bytes_max = response_bytes_max(&request);
         self.receive_at_most(queue, request, bytes_max).await
     }
 
@@ -85,11 +82,24 @@ impl Node {
         request: ReceiveRequest,
         bytes_max: usize,
     ) -> Result<Vec<Received>, ReceiveError> {
+        self.receive_guarded(queue, request, bytes_max)
+            .await
+            .map(GuardedMessages::confirm)
+    }
+
+    pub(super) async fn receive_guarded(
+        &self,
+        queue: &QueueRecord,
+        request: ReceiveRequest,
+        bytes_max: usize,
+    ) -> Result<GuardedMessages, ReceiveError> {
         let sealer = self.catalogue().sealer().ok_or(UNFOUNDED)?;
         let keys = &self.view().keys;
         keys.prepare(queue.tenant).await.map_err(CallError::from)?;
         let delivered = self.take(queue, &request, bytes_max).await?;
+        let mut guards = Vec::new();
         let received = delivered.into_iter().map(|delivered| {
+            guards.extend(delivered.guard.map(|guard| *guard));
             let origin = delivered.delivery.origin.as_deref();
             let partition = delivered.delivery.receipt.partition;
             let redriven = origin.and_then(|it| it.redriven);
@@ -110,7 +120,8 @@ impl Node {
                 redriven: redriven.map(|name| Redriven { partition, name }),
             }
         });
-        Ok(received.collect())
+        let messages = received.collect();
+        Ok(GuardedMessages { messages, guards })
     }
 
     /// Starts over when the queue gets other partitions: messages may arrive on new ones.
@@ -139,6 +150,15 @@ impl Node {
                 record = self.catalogue().respread(descriptor) => newer = Some(record),
             }
         }
+    }
+}
+
+/// The most bytes that a client's receive takes from one partition.
+pub(super) fn response_bytes_max(request: &ReceiveRequest) -> usize {
+    if request.max > SQS_BATCH_SIZE {
+        LARGE_BATCH_BYTES_MAX
+    } else {
+        usize::MAX
     }
 }
 
@@ -181,7 +201,7 @@ impl Receive<'_> {
                 self.receive_attempt(partitions, attempt).await
             }
             (QueueKind::Standard | QueueKind::Fifo { .. }, _) if is_long_poll => {
-                let mut pending = PendingReceive::new(self.node.router());
+                let mut pending = PendingReceive::default();
                 self.wait_at_several(&mut pending, None).await;
                 pending.finish()
             }
@@ -195,7 +215,7 @@ impl Receive<'_> {
         &self,
         partition: PartitionId,
     ) -> Result<Vec<Delivered>, ReceiveError> {
-        let mut pending = PendingReceive::new(self.node.router());
+        let mut pending = PendingReceive::default();
         if self.request.wait.is_zero() {
             // Boxed, because it would enlarge the future of every waiting poll.
             let answer = Box::pin(self.receive_with_memory(
@@ -217,7 +237,7 @@ impl Receive<'_> {
         &self,
         partitions: Vec<PartitionId>,
     ) -> Result<Vec<Delivered>, ReceiveError> {
-        let mut pending = PendingReceive::new(self.node.router());
+        let mut pending = PendingReceive::default();
         let partitions = self.in_random_order(partitions);
         let (first, others) = partitions.split_first().expect("there are several");
         let answer = self.receive_now(*first, self.request.max, None).await;
@@ -269,7 +289,7 @@ impl Receive<'_> {
     }
 
     /// Gets the missing messages from partitions that have some now.
-    async fn fill(&self, pending: &mut PendingReceive<'_>, others: &[PartitionId]) {
+    async fn fill(&self, pending: &mut PendingReceive, others: &[PartitionId]) {
         if self.missing(pending) == 0 || pending.cannot_continue() {
             return;
         }
@@ -362,7 +382,7 @@ impl Receive<'_> {
         partitions
     }
 
-    pub(super) fn missing(&self, pending: &PendingReceive<'_>) -> usize {
+    pub(super) fn missing(&self, pending: &PendingReceive) -> usize {
         let max = match self.request.max {
             max if max > SQS_BATCH_SIZE && pending.bytes() >= RECEIVE_BYTES => SQS_BATCH_SIZE,
             max => max,
@@ -381,7 +401,7 @@ impl Receive<'_> {
 
 /// Adds the responses of concurrent receives until `ends`, which the first message sets. Returns whether all responded.
 pub(super) async fn gather(
-    pending: &mut PendingReceive<'_>,
+    pending: &mut PendingReceive,
     mut requests: FuturesUnordered<impl Future<Output = Result<PartitionAnswer, CallError>>>,
     ends: &mut Option<Instant>,
 ) -> bool {

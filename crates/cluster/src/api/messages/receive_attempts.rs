@@ -21,7 +21,7 @@ impl Receive<'_> {
         mut partitions: Vec<PartitionId>,
         attempt: &str,
     ) -> Result<Vec<Delivered>, ReceiveError> {
-        let mut pending = PendingReceive::new(self.node.router());
+        let mut pending = PendingReceive::default();
         partitions.sort_unstable();
         let first = usize::from(message_group_slot(attempt)) % partitions.len();
         partitions.rotate_left(first);

@@ -8,6 +8,7 @@ use hikyaku_queue::{
 use tokio::time::Instant;
 
 use super::LeaderTask;
+use super::byte_limits::{has_room, mean_bytes};
 use super::slow_disk::DISK_BUSY;
 use crate::limits::refusals::Shortage;
 use crate::partition::batch::{DELIVERED_MAX, long_delays};
@@ -44,9 +45,13 @@ impl LeaderTask {
         if let Operation::ReturnUnread {
             receive,
             deliveries,
+        }
+        | Operation::UndoReceive {
+            receive,
+            deliveries,
         } = &call.command.operation
         {
-            // This leader's own returns name their deliveries. They end one attempt, and the router may await another.
+            // A leader's own returns name their deliveries. They end one attempt, and the router may await another.
             if deliveries.is_empty() {
                 self.cancelled.note(*receive);
             }
@@ -84,7 +89,7 @@ impl LeaderTask {
             Operation::Receive { .. } if call.is_probe() => self.admit_probe(call),
             Operation::Receive { .. } => self.admit_receive(call),
             // The receive has handed nothing out, so nothing has to return.
-            Operation::ReturnUnread { .. }
+            Operation::ReturnUnread { .. } | Operation::UndoReceive { .. }
                 if self.proposals.is_empty() && !self.has_taken(&call) =>
             {
                 call.answer(Reply::Returned, self.now_ms());
@@ -198,9 +203,13 @@ impl LeaderTask {
             true => self.visible_at_once(&call),
             false => 0,
         };
+        let message_bytes = mean_bytes(&call);
         self.enqueue(call);
         while coming > 0
-            && self.long_polls.next_receives(queue)
+            && self
+                .long_polls
+                .next_receive(queue)
+                .is_some_and(|poll| has_room(poll, coming, message_bytes))
             && let Some(poll) = self.long_polls.grant(queue)
         {
             if let Operation::Receive { max, .. } = poll.command.operation {
@@ -295,7 +304,9 @@ impl LeaderTask {
 
     /// Whether the receive that is to be returned has been applied.
     pub(super) fn has_taken(&self, call: &Call) -> bool {
-        let Operation::ReturnUnread { receive, .. } = &call.command.operation else {
+        let (Operation::ReturnUnread { receive, .. } | Operation::UndoReceive { receive, .. }) =
+            &call.command.operation
+        else {
             return false;
         };
         self.group
@@ -365,7 +376,10 @@ impl LeaderTask {
         // Polls that came earlier are served first.
         let first_in_line = !self.long_polls.has_queue(queue) || call.wait_until.is_none();
         if at_once || (candidate && first_in_line) {
-            self.enqueue(call);
+            match self.higher_limit(&call, now_ms) {
+                Some(bytes) => call.answer(Reply::TooLarge { bytes }, now_ms),
+                None => self.enqueue(call),
+            }
             return;
         }
         self.park_or_answer(call, now_ms);

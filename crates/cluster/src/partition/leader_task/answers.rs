@@ -43,7 +43,7 @@ impl LeaderTask {
             _ => {}
         }
         match call.command.operation {
-            Operation::ReturnUnread { receive, .. } => {
+            Operation::ReturnUnread { receive, .. } | Operation::UndoReceive { receive, .. } => {
                 self.pending_deliveries.returned(queue, receive)
             }
             Operation::Publish(_)
@@ -96,6 +96,10 @@ impl LeaderTask {
                     contention: Contention::default(),
                     now_ms,
                 }));
+            }
+            Reply::TooLarge { bytes } => {
+                let bytes = self.limit_for_batch(&call, bytes, now_ms);
+                call.answer(Reply::TooLarge { bytes }, now_ms);
             }
             reply => call.answer(reply, now_ms),
         }

@@ -40,9 +40,12 @@ impl LeaderTask {
 
     /// Whether the return of a receive waits to be proposed.
     pub(super) fn has_waiting_return(&self) -> bool {
-        self.waiting
-            .iter()
-            .any(|call| matches!(call.command.operation, Operation::ReturnUnread { .. }))
+        self.waiting.iter().any(|call| {
+            matches!(
+                call.command.operation,
+                Operation::ReturnUnread { .. } | Operation::UndoReceive { .. }
+            )
+        })
     }
 
     /// Rejects the waiting receives of queues with an overdue read. Returns whether there were any.

@@ -1,7 +1,7 @@
 //! Wakes parked polls when their queue has something to hand out.
 
 use hikyaku_proto::node::Receivable;
-use hikyaku_queue::{Operation, QueueId};
+use hikyaku_queue::{Operation, QueueId, Reply};
 
 use super::LeaderTask;
 use crate::partition::call::own_call;
@@ -48,6 +48,10 @@ impl LeaderTask {
             if call.is_probe() {
                 told += 1;
                 call.answer_probe(self.share_of_probe(queue, receivable, parked), now_ms);
+                self.long_polls.notified(queue);
+            } else if let Some(bytes) = self.higher_limit(&call, now_ms) {
+                told += call.command.operation.batch_size() as u64;
+                call.answer(Reply::TooLarge { bytes }, now_ms);
                 self.long_polls.notified(queue);
             } else {
                 self.enqueue(call);

@@ -70,6 +70,7 @@ pub fn look(partition: &Partition, now: u64) -> Contents {
                 max: 10,
                 visibility_timeout_ms: None,
                 attempt_id: None,
+                limit: None,
             };
             let Reply::Received(deliveries) = apply(now + LONG, queue, receive) else {
                 panic!("a receive is answered");

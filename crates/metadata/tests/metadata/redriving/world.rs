@@ -162,6 +162,7 @@ impl World {
                     max,
                     visibility_timeout_ms: Some(timeout_s * SECOND),
                     attempt_id: None,
+                    limit: None,
                 };
                 self.issue_anywhere(queue, partition, receive);
             }

@@ -45,6 +45,16 @@ impl Fifo {
         }
     }
 
+    /// Refunds tokens to the group in a slot.
+    pub fn refund_tokens(&mut self, slot: u32, tokens: usize, taken_at: u64, now: u64) {
+        let key = Arc::clone(&self.group(slot).key);
+        if let Some(rates) = &mut self.group_rates {
+            rates.refund(&key, tokens, taken_at, now);
+            self.throttled.set(slot, rates.empty_until(&key, now));
+            self.reindex(slot, now, false);
+        }
+    }
+
     /// See [`GroupRates::drain_to`].
     pub fn drain_bucket(&mut self, key: &Arc<str>, missing_ticks: u64, now: u64) {
         let Some(rates) = &mut self.group_rates else {

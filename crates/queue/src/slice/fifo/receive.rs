@@ -38,6 +38,11 @@ impl Fifo {
                 break;
             }
             let pick = self.pick(slot, budget, now, dead_lettering, removed);
+            // A group whose first message does not fit keeps its place in the order.
+            if budget.rejected_bytes.is_some() && pick.deliveries() == 0 && pick.removed.is_empty()
+            {
+                break;
+            }
             removed += pick.removed.len();
             picks.push(pick);
         }
@@ -94,12 +99,12 @@ impl Fifo {
             if tracked.visible_at > now || is_complete(&pick, budget) || (leaves && !room) {
                 return pick;
             }
-            match leaves {
-                true => pick.removed.push(*name),
-                false => {
-                    budget.take(|| self.sizes.estimate(*name));
-                    pick.received.push(*name);
-                }
+            if leaves {
+                pick.removed.push(*name);
+            } else if budget.try_take(self.sizes.estimate(*name)) {
+                pick.received.push(*name);
+            } else {
+                return pick;
             }
         }
         let due = |sent_at: u64| sent_at.saturating_add(self.delay_ms) <= now;
@@ -108,7 +113,9 @@ impl Fifo {
                 break;
             }
             if !self.expiries.has_expired(name, now) {
-                budget.take(|| self.sizes.estimate(name));
+                if !budget.try_take(self.sizes.estimate(name)) {
+                    break;
+                }
                 pick.untouched += 1;
             } else if dead_lettering.has_room(picked + pick.removed.len()) {
                 pick.removed.push(name);

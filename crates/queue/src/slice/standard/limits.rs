@@ -36,6 +36,17 @@ impl Standard {
         }
     }
 
+    /// Refunds tokens to the group in a slot.
+    pub fn refund_tokens(&mut self, slot: u32, tokens: usize, taken_at: u64, now: u64) {
+        if let Some(rates) = &mut self.group_rates
+            && let Some(fair) = &mut self.fair
+        {
+            let key = fair.key(slot);
+            rates.refund(&key, tokens, taken_at, now);
+            fair.throttle(&key, rates.empty_until(&key, now));
+        }
+    }
+
     /// See [`GroupRates::drain_to`].
     pub fn drain_bucket(&mut self, key: &Arc<str>, missing_ticks: u64, now: u64) {
         let Some(rates) = &mut self.group_rates else {

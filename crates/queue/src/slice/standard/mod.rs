@@ -16,12 +16,11 @@ mod ages;
 mod checkpoint;
 mod expiry;
 mod limits;
+mod receive;
 mod waiting;
 
 use std::sync::Arc;
 
-use crate::batch::ReceiveBudget;
-use crate::format::{Feature, FormatLevel};
 use crate::ids::PackedName;
 use crate::messages::chunked_map::ChunkedMap;
 use crate::messages::expiries::Expiries;
@@ -31,8 +30,8 @@ use crate::messages::transferred::{Transferred, TransferredMessages};
 use crate::messages::untouched::{NAME_RANGE_BYTES, NameRange, UntouchedMessages};
 use crate::options::Priority;
 use crate::shared::SharedMap;
-use crate::slice::dead_lettering::{CarriedOptions, DeadLettering, RemovedMessage};
-use crate::slice::fair::{Candidates, FairGroups, NoisyCounts};
+use crate::slice::dead_lettering::{CarriedOptions, RemovedMessage};
+use crate::slice::fair::{FairGroups, NoisyCounts};
 use crate::slice::group_rates::GroupRates;
 use crate::slice::lease::Lease;
 
@@ -51,7 +50,7 @@ pub(crate) struct Standard {
     sizes: Sizes,
     /// Transferred messages by their stamps.
     transferred_by_age: ChunkedMap<(u64, PackedName), ()>,
-    /// Whether the next receive takes the other kind of message first; see [`Standard::take_turn`].
+    /// Whether the next receive takes the other kind of message first.
     swapped: bool,
     /// The message groups, while there are any. `untouched` has only messages without a group.
     fair: Option<Box<FairGroups>>,
@@ -222,56 +221,6 @@ impl Standard {
         self.finish_removal(name, tracked)
     }
 
-    /// Hands out messages until `visible_at`; those that were received too often are
-    /// removed.
-    pub fn receive(
-        &mut self,
-        level: FormatLevel,
-        budget: &mut ReceiveBudget,
-        now: u64,
-        visible_at: u64,
-        dead_lettering: &mut DeadLettering,
-    ) -> Vec<(PackedName, TrackedMessage)> {
-        let mut taken = Vec::with_capacity(budget.messages_left().min(self.messages() as usize));
-        if level.supports(Feature::SqsDeliveryRules)
-            && let Some(fair) = &mut self.fair
-        {
-            fair.unmark_quiet(now);
-        }
-        while budget.has_room() && dead_lettering.has_room(0) {
-            let Some((name, tracked)) = self.take_next(level, now) else {
-                break;
-            };
-            if self.expiries.has_expired(name, now) {
-                dead_lettering.expire(self.finish_removal(name, tracked));
-            } else if dead_lettering.takes(self.receives_here(name, tracked)) {
-                dead_lettering
-                    .removed
-                    .push(self.finish_removal(name, tracked));
-            } else {
-                if let Some(fair) = &mut self.fair {
-                    if let Some(rates) = &mut self.group_rates
-                        && let Some(slot) = tracked.fair_group()
-                    {
-                        fair.take_token(slot, rates, now);
-                    }
-                    fair.hand_out(tracked, visible_at > now, now);
-                }
-                budget.take(|| self.sizes.estimate(name));
-                taken.push((name, tracked));
-            }
-        }
-        // After the loop: with a timeout of zero a message could be taken twice.
-        for (name, tracked) in &mut taken {
-            *tracked = tracked.received(now, visible_at);
-            if let Some(fair) = &mut self.fair {
-                fair.place_tracked(*name, *tracked);
-            }
-        }
-        self.tracked.insert_all(&taken);
-        taken
-    }
-
     fn receives_here(&self, name: PackedName, tracked: TrackedMessage) -> u32 {
         let before = self.transferred.get(name).map_or(0, |it| it.receive_count);
         tracked.receive_count.saturating_sub(before)
@@ -316,61 +265,6 @@ impl Standard {
     fn drop_empty_groups(&mut self) {
         if self.fair.as_ref().is_some_and(|fair| fair.is_empty()) {
             self.fair = None;
-        }
-    }
-
-    fn take_next(&mut self, level: FormatLevel, now: u64) -> Option<(PackedName, TrackedMessage)> {
-        let candidates = self.candidates(now);
-        let is_tracked = match (candidates.tracked, candidates.untouched) {
-            (Some(_), Some(_)) => self.take_turn(level),
-            (tracked, _) => {
-                if level.supports(Feature::SqsDeliveryRules) {
-                    self.swapped = false;
-                }
-                tracked.is_some()
-            }
-        };
-        if is_tracked {
-            let (_, name) = candidates.tracked?;
-            let tracked = self.tracked.remove(name)?;
-            if let Some(fair) = &mut self.fair {
-                fair.take_tracked(name, tracked);
-            }
-            return Some((name, tracked));
-        }
-        let (_, slot) = candidates.untouched?;
-        let (name, sent_at) = match (slot, &mut self.fair) {
-            (Some(slot), Some(fair)) => fair.pop(slot)?,
-            _ => self.untouched.pop()?,
-        };
-        Some((name, in_group(TrackedMessage::unread(sent_at, 0), slot)))
-    }
-
-    /// Whether to take a message that became visible again, when there is an untouched one too.
-    fn take_turn(&mut self, level: FormatLevel) -> bool {
-        let swapped = self.swapped;
-        self.swapped = !swapped;
-        match level.supports(Feature::SqsDeliveryRules) {
-            false => swapped,
-            true => !swapped,
-        }
-    }
-
-    /// The next messages to hand out: the oldest of quiet groups and of messages without a group,
-    /// or, if there are none, of noisy groups.
-    fn candidates(&self, now: u64) -> Candidates {
-        let own = Candidates {
-            untouched: self.untouched.front().map(|range| (range.first(), None)),
-            tracked: self.tracked.first_visible(now),
-        };
-        let Some(fair) = &self.fair else { return own };
-        if let Some(next) = fair.round_robin_candidates(own, now) {
-            return next;
-        }
-        let quiet = own.or_older(fair.quiet_candidates(now));
-        match quiet.is_empty() {
-            true => fair.noisy_candidates(now),
-            false => quiet,
         }
     }
 

@@ -36,6 +36,7 @@ impl Queue {
                 max,
                 visibility_timeout_ms,
                 attempt_id,
+                ..
             } => {
                 let timeout =
                     visibility_timeout_ms.unwrap_or(self.descriptor.visibility_timeout_ms);

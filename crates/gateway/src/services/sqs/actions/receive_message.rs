@@ -5,7 +5,9 @@
 
 use std::time::Duration;
 
-use hikyaku_cluster::{Consumer, ReceiveError, ReceiveRequest, Received, RequestClass};
+use hikyaku_cluster::{
+    Consumer, GuardedMessages, ReceiveError, ReceiveRequest, Received, RequestClass,
+};
 use hikyaku_delivery::cpu_bound;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_sns::policy::SERVICE_PRINCIPAL;
@@ -92,7 +94,7 @@ async fn take(
         }
     };
     match call.node.receive_until(queue, request, stopping).await {
-        Ok(received) => Ok(received),
+        Ok(received) => Ok(confirm_when_written(received, call)),
         Err(ReceiveError::Call(error)) => Err(errors::of_call(error)),
         // AWS returns this error only for short polls.
         Err(ReceiveError::OverInFlightLimit) if wait_seconds > 0 => Ok(Vec::new()),
@@ -101,6 +103,15 @@ async fn take(
             receive.attempt_id.as_ref().map_or("", |id| id.as_str()),
         )),
     }
+}
+
+/// Leaves the guards to the connection. An operator's request has none, so its receive counts at once.
+fn confirm_when_written(received: GuardedMessages, call: &Call<'_>) -> Vec<Received> {
+    let Some(phase) = call.phase else {
+        return received.confirm();
+    };
+    phase.confirm_after_flush(received.guards);
+    received.messages
 }
 
 /// The source queue of a dead letter; it has the same owner.

@@ -1,0 +1,82 @@
+//! The encoding of operations.
+
+use super::Operation;
+use crate::codec::{DecodeError, Reader, Writer};
+use crate::coded::{Coded, variants};
+
+const RECEIVE: u8 = 2;
+
+/// Adds the byte limit to the fields of [`RECEIVE`].
+const LIMITED_RECEIVE: u8 = 30;
+
+variants!(Operation {
+    1 => Send { messages },
+    3 => Delete { handles },
+    4 => ChangeVisibility { changes },
+    5 => ReturnUnread { receive, deliveries },
+    6 => PutDescriptor(descriptor),
+    7 => Housekeep,
+    8 => AskEmpty,
+    9 => MoveBack { task, max },
+    10 => Remove { messages },
+    11 => Move { target, messages },
+    12 => Publish(publish),
+    13 => Deliver(deliver),
+    14 => Trim { taken },
+    15 => Abandon { destination, taken },
+    16 => Report(report),
+    17 => ReadStatistics { after },
+    18 => RunTimers,
+    19 => Replay(step),
+    20 => ReadReplays,
+    21 => Restore(restore),
+    23 => Discard { destination, items },
+    24 => Redirect(redirect),
+    25 => PutTimers(puts),
+    26 => DeleteTimer { key, condition },
+    27 => ReadTimers(query),
+    28 => Emit(emit),
+    29 => Turn(command),
+    31 => UndoReceive { receive, deliveries },
+    else Receive
+});
+
+impl Operation {
+    fn write_form(&self, writer: &mut Writer) {
+        let Self::Receive {
+            max,
+            visibility_timeout_ms,
+            attempt_id,
+            limit,
+        } = self
+        else {
+            unreachable!("only a receive has several forms");
+        };
+        writer.byte(if limit.is_some() {
+            LIMITED_RECEIVE
+        } else {
+            RECEIVE
+        });
+        max.write(writer);
+        visibility_timeout_ms.write(writer);
+        attempt_id.write(writer);
+        if let Some(limit) = limit {
+            limit.write(writer);
+        }
+    }
+
+    fn read_form(number: u8, reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        if number != RECEIVE && number != LIMITED_RECEIVE {
+            return Err(DecodeError::UnknownTag("operation", number));
+        }
+        Ok(Self::Receive {
+            max: Coded::read(reader, "max")?,
+            visibility_timeout_ms: Coded::read(reader, "visibility_timeout_ms")?,
+            attempt_id: Coded::read(reader, "attempt_id")?,
+            limit: match number {
+                LIMITED_RECEIVE => Some(Coded::read(reader, "limit")?),
+                _ => None,
+            },
+        })
+    }
+}

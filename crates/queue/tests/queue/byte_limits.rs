@@ -1,0 +1,138 @@
+//! Receives with a byte limit, and how they are undone.
+
+use hikyaku_queue::{
+    ByteLimit, Command, Feature, MESSAGE_OVERHEAD_BYTES, Name, Operation, QueueKind, QueueOptions,
+    Reply,
+};
+
+use crate::support::{FIFO, HOUR, QUEUE, Queue, grouped};
+
+/// What each message of these tests counts.
+const MESSAGE_BYTES: u64 = 2 + MESSAGE_OVERHEAD_BYTES as u64;
+
+const KINDS: [QueueKind; 2] = [QueueKind::Standard, FIFO];
+
+fn with_three(kind: QueueKind) -> Queue {
+    let mut queue = Queue::with_exact_limits(kind, &[]);
+    queue.set_level_and_day(0, Feature::ByteLimits.level(), 0);
+    queue.send_messages(0, ["m1", "m2", "m3"].map(|text| grouped("g", text)).into());
+    queue
+}
+
+/// A receive whose limit is one byte short of a further message.
+fn with_room_for(queue: &mut Queue, messages: u64, attempt_id: Option<&str>) -> Command {
+    queue.command(Operation::Receive {
+        max: 10,
+        visibility_timeout_ms: None,
+        attempt_id: attempt_id.map(str::to_owned),
+        limit: Some(ByteLimit {
+            bytes: ((messages + 1) * MESSAGE_BYTES - 1) as u32,
+            least_bytes: None,
+        }),
+    })
+}
+
+fn undo(queue: &mut Queue, now: u64, receive: &Command, deliveries: Vec<(Name, u32)>) {
+    let operation = Operation::UndoReceive {
+        receive: receive.request_id,
+        deliveries,
+    };
+    assert_eq!(queue.apply(now, operation), Reply::Returned);
+    queue.reopen();
+}
+
+#[test]
+fn a_receive_takes_only_what_fits() {
+    for kind in KINDS {
+        let mut queue = with_three(kind);
+        assert_eq!(
+            queue.partition.expected_bytes(QUEUE, 10, None, 0),
+            3 * MESSAGE_BYTES
+        );
+        let none = with_room_for(&mut queue, 0, None);
+        let reply = queue.apply_command(1, none.clone());
+        assert_eq!(
+            reply,
+            Reply::TooLarge {
+                bytes: MESSAGE_BYTES
+            }
+        );
+        assert_eq!(Reply::decode(&reply.encode()).unwrap(), reply);
+        assert!(!queue.partition.has_answer(none.request_id));
+        let two = with_room_for(&mut queue, 2, None);
+        let received = queue.receive_as(2, &two);
+        assert_eq!(queue.texts(&received), ["m1", "m2"]);
+        assert_eq!(received[0].receive_count, 1);
+    }
+}
+
+#[test]
+fn a_limit_needs_its_format_level() {
+    let mut queue = Queue::with_exact_limits(FIFO, &[]);
+    let receive = with_room_for(&mut queue, 1, None);
+    assert_eq!(queue.apply_command(0, receive), Reply::Late);
+}
+
+#[test]
+fn an_attempt_is_repeated_completely_and_is_then_not_undone() {
+    let mut queue = with_three(FIFO);
+    let [first, small, large] =
+        [2, 1, 3].map(|messages| with_room_for(&mut queue, messages, Some("try")));
+    let received = queue.receive_as(1, &first);
+    assert_eq!(
+        queue.apply_command(1, small),
+        Reply::TooLarge {
+            bytes: 2 * MESSAGE_BYTES
+        }
+    );
+    assert_eq!(queue.receive_as(1, &large), received);
+    for receive in [first, large] {
+        assert_eq!(queue.receive_as(2, &receive), received);
+        undo(&mut queue, 2, &receive, Vec::new());
+        assert_eq!(queue.counts(2).1, 2);
+    }
+}
+
+#[test]
+fn only_its_caller_undoes_a_receive_that_was_retried() {
+    for kind in KINDS {
+        let mut queue = with_three(kind);
+        let receive = with_room_for(&mut queue, 1, None);
+        let received = queue.receive_as(1, &receive);
+        assert_eq!(queue.receive_as(2, &receive), received);
+        let of_one_attempt = vec![(received[0].name, received[0].receipt.receive_number)];
+        undo(&mut queue, 3, &receive, of_one_attempt);
+        assert_eq!(queue.counts(3).1, 1);
+        undo(&mut queue, 4, &receive, Vec::new());
+        assert_eq!(queue.counts(4), (3, 0, 0));
+        assert_eq!(queue.receive(5, 1)[0].receive_count, 1);
+    }
+}
+
+#[test]
+fn an_undone_receive_refunds_its_token_once() {
+    for kind in KINDS {
+        for rate in [QueueOptions::RATE, QueueOptions::RATE_PER_GROUP] {
+            let mut queue = with_three(kind);
+            queue.set_option(0, rate, Some("1/3600"));
+            let receive = with_room_for(&mut queue, 3, None);
+            assert_eq!(queue.receive_as(1, &receive).len(), 1);
+            for expected in [1, 0] {
+                undo(&mut queue, 50, &receive, Vec::new());
+                assert_eq!(queue.receive(50, 10).len(), expected, "{kind:?}");
+            }
+        }
+    }
+}
+
+#[test]
+fn a_late_refund_does_not_exceed_the_rate() {
+    let mut queue = with_three(QueueKind::Standard);
+    queue.set_option(0, QueueOptions::RATE, Some("1/3600"));
+    queue.put(0, |descriptor| descriptor.visibility_timeout_ms = 2 * HOUR);
+    let receive = with_room_for(&mut queue, 3, None);
+    queue.receive_as(0, &receive);
+    assert_eq!(queue.receive_texts(HOUR, 10), ["m2"]);
+    undo(&mut queue, HOUR, &receive, Vec::new());
+    assert_eq!(queue.receive(HOUR, 10), []);
+}
