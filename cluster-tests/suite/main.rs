@@ -11,6 +11,7 @@ mod copies;
 mod damage;
 mod encryption;
 mod ends;
+mod idle_polls;
 mod open_files;
 mod operator;
 mod pages;
