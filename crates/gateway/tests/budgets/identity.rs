@@ -6,9 +6,9 @@ use serde_json::json;
 use crate::events::{put, targets};
 use crate::meter;
 use crate::requests::{
-    ACCOUNT, Request, arn, events, policy_with_patterns, scheduler, sns, sqs, tag_list,
+    ACCOUNT, arn, events, policy_with_patterns, scheduler, signed, sns, sqs, tag_list,
 };
-use crate::signers::{ALICE, HOST, keys_of, now};
+use crate::signers::{ALICE, keys_of};
 use crate::sns::subscription;
 use crate::stored::subscribe_costly_queues;
 use crate::world::World;
@@ -65,11 +65,13 @@ fn an_identity_policy_keeps_the_budgets() {
                 scheduler("POST /schedules/s", &schedule),
             ),
         ] {
-            world.measure(name, |_| signed(service, &request)).await;
+            world
+                .measure(name, |_| signed(ALICE, service, &request))
+                .await;
         }
         require_user(&world, PATTERNS_MAX);
         world
-            .measure_status("over the budget", 403, |_| signed("sqs", &send))
+            .measure_status("over the budget", 403, |_| signed(ALICE, "sqs", &send))
             .await;
         world.finish();
     });
@@ -87,27 +89,4 @@ fn require_user(world: &World, patterns: usize) {
     let policy = IdentityPolicy::parse(&policy.to_string()).unwrap();
     let access = keys_of(&[ALICE]).with_user(ALICE.id, "alice", policy);
     world.server.gateway.set_access(access.unwrap());
-}
-
-/// The same POST request with the user's signature.
-fn signed(service: &str, unsigned: &[u8]) -> Request {
-    let (head, body) = str::from_utf8(unsigned)
-        .unwrap()
-        .split_once("\r\n\r\n")
-        .unwrap();
-    let path = head.split(' ').nth(1).unwrap();
-    let mut builder = http::Request::post(path).header("Host", HOST);
-    for (name, value) in head.lines().filter_map(|line| line.split_once(": ")) {
-        if !["Host", "Authorization"].contains(&name) {
-            builder = builder.header(name, value);
-        }
-    }
-    let mut request = builder.body(body.to_owned()).unwrap();
-    ALICE.sign(service, now(), &mut request);
-    let mut text = format!("POST {path} HTTP/1.1\r\n");
-    for (name, value) in request.headers() {
-        text.extend([name.as_str(), ": ", value.to_str().unwrap(), "\r\n"]);
-    }
-    text.extend(["\r\n", body]);
-    text.into()
 }

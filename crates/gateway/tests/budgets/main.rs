@@ -13,7 +13,9 @@ mod events;
 mod harness;
 mod identity;
 mod meter;
+mod polls;
 mod requests;
+mod routed;
 mod scheduler;
 #[expect(dead_code, reason = "the other tests use the rest")]
 #[path = "../gateway/signers.rs"]

@@ -30,9 +30,11 @@ pub struct Peaks {
     pub unbounded_job_bytes: usize,
 }
 
+type Disks = Vec<Arc<SimDisk>>;
+
 thread_local! {
     static PEAKS: Cell<Peaks> = Cell::default();
-    static SERVER: RefCell<Option<(Arc<SimDisk>, Arc<Delivery>)>> = RefCell::default();
+    static SERVER: RefCell<Option<(Disks, Arc<Delivery>)>> = RefCell::default();
     /// The steps of the running task so far, and the total at which they were last counted.
     static POLL: Cell<(usize, usize)> = Cell::default();
     static DISK_BEFORE: Cell<usize> = Cell::default();
@@ -63,9 +65,9 @@ pub fn run(test: impl Future<Output = ()>) {
     SERVER.take();
 }
 
-/// Names the disk, whose files are not the server's memory, and what has the budgets.
-pub fn attach(disk: Arc<SimDisk>, delivery: Arc<Delivery>) {
-    SERVER.set(Some((disk, delivery)));
+/// Names the disks, whose files are not the server's memory, and what has the budgets.
+pub fn attach(disks: Disks, delivery: Arc<Delivery>) {
+    SERVER.set(Some((disks, delivery)));
 }
 
 /// The memory of the process, without the disk.
@@ -85,7 +87,11 @@ pub fn take_peaks() -> Peaks {
 }
 
 fn disk_bytes() -> usize {
-    SERVER.with_borrow(|server| server.as_ref().map_or(0, |(disk, _)| disk.heap_bytes()))
+    SERVER.with_borrow(|server| {
+        server.as_ref().map_or(0, |(disks, _)| {
+            disks.iter().map(|disk| disk.heap_bytes()).sum()
+        })
+    })
 }
 
 fn total_steps() -> usize {

@@ -2,6 +2,8 @@
 
 use serde_json::{Value, json};
 
+use crate::signers::{HOST, Signer, now};
+
 pub type Request = Vec<u8>;
 
 pub const ACCOUNT: &str = "000000000000";
@@ -55,6 +57,29 @@ pub fn query(service: &str, action: &str, members: &Value) -> Request {
                    Authorization: AWS4-HMAC-SHA256 Credential=k/20260101/us-east-1/{service}/aws4_request, SignedHeaders=host, Signature=0"
     );
     http("POST /", &headers, &form)
+}
+
+/// The same POST request with a signature.
+pub fn signed(signer: Signer, service: &str, unsigned: &[u8]) -> Request {
+    let (head, body) = str::from_utf8(unsigned)
+        .unwrap()
+        .split_once("\r\n\r\n")
+        .unwrap();
+    let path = head.split(' ').nth(1).unwrap();
+    let mut builder = http::Request::post(path).header("Host", HOST);
+    for (name, value) in head.lines().filter_map(|line| line.split_once(": ")) {
+        if !["Host", "Authorization"].contains(&name) {
+            builder = builder.header(name, value);
+        }
+    }
+    let mut request = builder.body(body.to_owned()).unwrap();
+    signer.sign(service, now(), &mut request);
+    let mut text = format!("POST {path} HTTP/1.1\r\n");
+    for (name, value) in request.headers() {
+        text.extend([name.as_str(), ": ", value.to_str().unwrap(), "\r\n"]);
+    }
+    text.extend(["\r\n", body]);
+    text.into()
 }
 
 fn http(route: &str, headers: &str, body: &str) -> Request {

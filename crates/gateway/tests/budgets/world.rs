@@ -22,7 +22,7 @@ use crate::requests::Request;
 pub const CONCURRENT: usize = 16;
 
 /// Peak memory may be so many times what was reserved for bodies: a body is decoded, encoded in a command, and written.
-const RESERVED_FACTOR: usize = 6;
+pub const RESERVED_FACTOR: usize = 6;
 
 /// One request at a time may also hold so many times its size in parsed form.
 const PARSED_FACTOR: usize = 80;
@@ -34,7 +34,7 @@ const JOB_FACTOR: usize = 4;
 const DEFINITION_FACTOR: usize = 4;
 
 /// For the connections, the log's cache, and one batch of background work.
-const SLACK_BYTES: usize = 6 << 20;
+pub const SLACK_BYTES: usize = 6 << 20;
 
 /// The most steps between two yields: a few milliseconds.
 const STEPS_MAX: usize = 150_000;
@@ -64,7 +64,7 @@ impl World {
         let disk = Arc::clone(&setup.disk);
         let server = TestServer::start_as(setup).await;
         server.node.finalize(false).await.unwrap();
-        meter::attach(disk, Arc::clone(&server.delivery));
+        meter::attach(vec![disk], Arc::clone(&server.delivery));
         Self {
             server,
             violations: Vec::new(),

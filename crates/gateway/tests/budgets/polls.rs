@@ -1,0 +1,182 @@
+//! What long polls cost behind a router, and that they take messages only for consumers that can get them.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::{join, join_all};
+use futures_util::stream::FuturesUnordered;
+use futures_util::{FutureExt, StreamExt};
+use hikyaku_queue::PartitionId;
+use hikyaku_test_node::{LinkState, address};
+use serde_json::json;
+use tokio::io::AsyncReadExt;
+use tokio::time::sleep;
+
+use crate::meter;
+use crate::routed::{
+    BODY_BUDGET_BYTES, Endpoint, NODES, QUIESCENCE, ROUTER, RoutedCluster, read_first_deliveries,
+};
+use crate::signers::{ALICE, BOB};
+use crate::world::{RESERVED_FACTOR, SLACK_BYTES};
+
+const QUEUE: &str = "jobs";
+const WIDEST_SPREAD: u32 = 32;
+
+/// The memory of an idle poll in all processes, with its connection.
+const IDLE_POLL_BYTES_MAX: usize = 40 << 10;
+
+#[test]
+fn a_leadership_transfer_during_a_receive_hides_no_message() {
+    meter::run(async {
+        let cluster = RoutedCluster::start(1).await;
+        let router = &cluster.router;
+        router.create_queue(ALICE, QUEUE, 1).await;
+        let _idle_polls = router.begin_idle_polls().await;
+        for (one, other) in [(1, 2), (1, 3), (2, 3)] {
+            cluster
+                .wires
+                .between(one, other, LinkState::Slow(Duration::from_millis(1)));
+        }
+
+        // The transfer begins before, during and after the commit of the first receive.
+        for delay_ms in 0..6 {
+            router.send(QUEUE, 4, &"x".repeat(20_000)).await;
+            let transfer = async {
+                sleep(Duration::from_millis(delay_ms)).await;
+                let mut nodes = cluster.nodes.iter();
+                let leader = nodes.find(|node| node.router().leads(PartitionId(0)));
+                leader
+                    .unwrap()
+                    .transfer_leadership(Duration::from_secs(5))
+                    .await
+            };
+            let (report, ()) = join(transfer, router.expect_first_deliveries(QUEUE, 4)).await;
+            assert!(report.handed_over > 0);
+        }
+    });
+}
+
+#[test]
+fn the_polls_of_a_silent_router_take_no_message() {
+    meter::run(async {
+        let cluster = RoutedCluster::start(1).await;
+        let other = Endpoint::of(Arc::clone(&cluster.nodes[0]));
+        cluster.router.create_queue(ALICE, QUEUE, 1).await;
+        let _polls = cluster.router.begin_polls(ALICE, QUEUE, 40).await;
+
+        // The connections stay open, like those of a frozen process.
+        for node in NODES {
+            cluster.wires.block(ROUTER, &address(node));
+        }
+        sleep(Duration::from_secs(6)).await;
+        other.send(QUEUE, 10, "m").await;
+
+        other.expect_first_deliveries(QUEUE, 10).await;
+    });
+}
+
+#[test]
+fn an_idle_poll_takes_little_memory_at_any_spread() {
+    const POLLS: usize = 100;
+    meter::run(async {
+        let cluster = RoutedCluster::start(WIDEST_SPREAD).await;
+        let router = &cluster.router;
+        // All polls stay open, so that no measurement includes freed memory.
+        let mut polls = Vec::new();
+        for spread in [WIDEST_SPREAD, 1] {
+            let queue = format!("spread-{spread}");
+            router.create_queue(BOB, &queue, spread).await;
+            // The first polls allocate what all polls of the queue share.
+            polls.extend(router.begin_polls(BOB, &queue, 10).await);
+            let before = meter::held_bytes();
+
+            polls.extend(router.begin_polls(BOB, &queue, POLLS).await);
+
+            let bytes = meter::held_bytes().saturating_sub(before) / POLLS;
+            assert!(
+                bytes <= IDLE_POLL_BYTES_MAX,
+                "a poll of {spread} partitions takes {bytes} bytes"
+            );
+        }
+        for poll in &mut polls {
+            assert!(poll.read_u8().now_or_never().is_none(), "a poll has ended");
+        }
+    });
+}
+
+#[test]
+fn the_widest_spread_at_most_doubles_the_peer_traffic_of_a_message() {
+    meter::run(async {
+        let cluster = RoutedCluster::start(WIDEST_SPREAD).await;
+
+        let narrow = forwarded_bytes_per_message(&cluster, 1).await;
+        let wide = forwarded_bytes_per_message(&cluster, WIDEST_SPREAD).await;
+
+        assert!(
+            wide <= 2 * narrow,
+            "{wide} bytes per message, and {narrow} with one partition"
+        );
+    });
+}
+
+/// Sends single messages to waiting workers. The bodies have one byte, so the traffic measures the number of calls.
+async fn forwarded_bytes_per_message(cluster: &RoutedCluster, spread: u32) -> u64 {
+    const MESSAGES: u64 = 64;
+    let router = &cluster.router;
+    let queue = format!("spread-{spread}");
+    router.create_queue(ALICE, &queue, spread).await;
+    let polls = router.begin_polls(ALICE, &queue, 4).await;
+    let mut workers: FuturesUnordered<_> = polls.into_iter().map(read_first_deliveries).collect();
+    let before = cluster.forwarded_bytes();
+    for _ in 0..MESSAGES {
+        router.send(&queue, 1, "m").await;
+        let messages = workers.next().await.unwrap();
+        assert_eq!(messages.len(), 1, "a partition of {spread} starves");
+        let delete = json!({ "QueueUrl": queue, "ReceiptHandle": messages[0]["ReceiptHandle"] });
+        router.call(ALICE, "DeleteMessage", delete).await;
+        workers.push(read_first_deliveries(
+            router.begin_poll(ALICE, &queue, 1).await,
+        ));
+    }
+    (cluster.forwarded_bytes() - before) / MESSAGES
+}
+
+#[test]
+fn slow_consumers_keep_the_budget_and_only_written_responses_count() {
+    const CONSUMERS: usize = 20;
+    meter::run(async {
+        let cluster = RoutedCluster::start(1).await;
+        let router = &cluster.router;
+        router.create_queue(ALICE, QUEUE, 1).await;
+        // One body exceeds the buffer of a connection, and all bodies together exceed the budget.
+        router.send(QUEUE, CONSUMERS, &"x".repeat(250_000)).await;
+        let _idle_polls = router.begin_idle_polls().await;
+        let before = meter::held_bytes();
+        meter::take_peaks();
+
+        let mut polls = router.begin_polls(ALICE, QUEUE, CONSUMERS).await;
+        sleep(Duration::from_secs(2)).await;
+
+        let peaks = meter::take_peaks();
+        let reserved = peaks.reserved_bytes;
+        let peak = peaks.held_bytes.saturating_sub(before);
+        assert!(
+            reserved <= BODY_BUDGET_BYTES,
+            "{reserved} bytes are reserved"
+        );
+        assert!(
+            peak <= RESERVED_FACTOR * reserved + SLACK_BYTES,
+            "the peak is {peak} bytes, and {reserved} are reserved"
+        );
+
+        // The first half disconnects without reading.
+        let remaining = polls.split_off(CONSUMERS / 2);
+        drop(polls);
+        sleep(QUIESCENCE).await;
+        let responses = join_all(remaining.into_iter().map(read_first_deliveries)).await;
+        let delivered: usize = responses.iter().map(Vec::len).sum();
+        router
+            .expect_first_deliveries(QUEUE, CONSUMERS - delivered)
+            .await;
+    });
+}
