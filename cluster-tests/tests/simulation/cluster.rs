@@ -30,6 +30,7 @@ use super::place::{LONGEST_RUN, Place};
 use super::ports::{MachineClocks, Slept};
 use super::queues::{Dialer, Kind};
 use super::replicas;
+use super::router_polls::RouterPolls;
 use super::runner::{FIRED, Outcome};
 use super::site::{HOSTS, Site, Topology, simulation};
 use super::status::{Health, Monitor, Stalls};
@@ -41,6 +42,12 @@ const ENTRIES: &str = "HIKYAKU_ENTRIES";
 
 const MESSAGES_PER_PRODUCER: usize = 1_000;
 const PAUSE: Duration = Duration::from_millis(150);
+
+/// The share of the runs that have a router.
+const ROUTER_SHARE: f64 = 0.5;
+
+/// With a router, producers send this percentage of their messages in the same time, which offsets the router's CPU time.
+const ROUTED_LOAD_PERCENT: u32 = 80;
 
 /// Of simulated time, after the clients' end: until the cluster is whole again.
 const MENDED_WITHIN: Duration = Duration::from_secs(120);
@@ -157,6 +164,10 @@ pub fn run(
         variation::draw_backlog(&mut site, &mut rng);
     }
     println!("{FIRED}Backlog {}", u8::from(has_backlog));
+    let has_router = rng.random_bool(ROUTER_SHARE);
+    site.router_polls = has_router.then(RouterPolls::default);
+    println!("{FIRED}Router {}", u8::from(has_router));
+    let load_percent = if has_router { ROUTED_LOAD_PERCENT } else { 100 };
     let site = Arc::new(site);
     let (has_topics, has_options) = (rng.random_bool(0.5), rng.random_bool(0.7));
     println!("features encryption: {encrypts}, topics: {has_topics}, options: {has_options}");
@@ -166,8 +177,8 @@ pub fn run(
         spread,
         dead_letters,
         has_topics,
-        messages_per_producer: MESSAGES_PER_PRODUCER,
-        pause: PAUSE,
+        messages_per_producer: MESSAGES_PER_PRODUCER * load_percent as usize / 100,
+        pause: PAUSE * 100 / load_percent,
     };
     let history = under_faults(seed, &site, WALL_START, |sim, servers, client| {
         let site = Arc::clone(&site);
@@ -198,7 +209,11 @@ pub fn under_faults(
     let mut rng = StdRng::seed_from_u64(seed);
     let mut sim = simulation(seed, LONGEST_RUN, wall_start);
     let topology = site.topology;
-    let servers = &HOSTS[..topology.spare() as usize];
+    let last_machine = match site.router_polls {
+        Some(_) => topology.router(),
+        None => topology.spare(),
+    };
+    let servers = &HOSTS[..last_machine as usize];
     let slept = Slept::default();
     let mut machines = BTreeMap::new();
     for (server, number) in servers.iter().copied().zip(1..) {
@@ -207,7 +222,11 @@ pub fn under_faults(
         let disk = SimDisk::new(rng.random());
         disk.set_capacity(Some(site.volume_bytes()));
         let clocks = MachineClocks::new(off_ms, ppm, slept.clone());
-        machines.insert(server, Machine::add(&mut sim, number, disk, clocks, site));
+        let machine = Machine::add(&mut sim, number, disk, clocks, site);
+        if machine.is_router() {
+            machine.admit();
+        }
+        machines.insert(server, machine);
     }
     let client = Client::new(Dialer::new(servers), slept.clone(), site.operator.clone());
     let slot = start_clients(&mut sim, servers, client);
@@ -377,6 +396,9 @@ impl<'a> Run<'a> {
             sim.elapsed()
         );
         let disk = leader.disk();
+        if let Some(polls) = &self.site.router_polls {
+            polls.begin_disruption();
+        }
         disk.set_hang(Some(Hang::Reads));
         let until = sim.elapsed() + LEADER_HANG;
         while sim.elapsed() < until && self.site.backlog.all_delivered().is_err() {
@@ -409,6 +431,9 @@ impl<'a> Run<'a> {
             );
         }
         println!("{FIRED}ReplicasCompared {}", self.compared);
+        if let Some(polls) = &self.site.router_polls {
+            println!("{FIRED}CancelledReceivesChecked {}", polls.checked());
+        }
         if !self.site.topology.encrypts {
             println!(
                 "{FIRED}Finalize {}",

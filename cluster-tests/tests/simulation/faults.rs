@@ -91,6 +91,24 @@ impl Fault {
         }
     }
 
+    /// Whether it can cut a process off from its peers, its disk or the cluster's time for as long as it lasts.
+    pub fn cuts_off(self) -> bool {
+        matches!(
+            self,
+            Self::Pause
+                | Self::Hold
+                | Self::Cut
+                | Self::OneWay
+                | Self::PartialConnectivity
+                | Self::SlowLinks
+                | Self::SlowDisk
+                | Self::HungDisk
+                | Self::FullDisk
+                | Self::MajorityDamage
+                | Self::BootClocks
+        )
+    }
+
     /// All such faults of a run happen to the same server.
     fn harms_volume(self) -> bool {
         matches!(

@@ -118,6 +118,10 @@ impl Machine {
         self.number
     }
 
+    pub fn is_router(&self) -> bool {
+        self.number == self.site.topology.router()
+    }
+
     /// The disk of the present process.
     pub fn disk(&self) -> Arc<SimDisk> {
         Arc::clone(&lock(&self.disk))
@@ -274,10 +278,19 @@ impl Machine {
         () = self.site.tenants.run(&node) => {}
         () = Box::pin(self.site.backlog.run(&node)) => {}
         () = self.site.operator.serve(&gateway) => {}
+        () = Box::pin(self.poll_on_router(&node)) => {}
         () = run_jobs => {}
         }
         drop((gateway, node));
         std::future::pending().await
+    }
+
+    /// Runs the router's consumers, if this is the router of a run with random faults; never ends.
+    async fn poll_on_router(&self, node: &Node) {
+        match &self.site.router_polls {
+            Some(polls) if self.is_router() => polls.run(node, &self.site.tenants).await,
+            Some(_) | None => std::future::pending().await,
+        }
     }
 
     /// Finalizes when it is time, if the cluster started at an older format level; never ends.

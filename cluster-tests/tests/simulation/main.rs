@@ -51,6 +51,7 @@ mod queues;
 mod rare_paths;
 mod replicas;
 mod retry;
+mod router_polls;
 mod runner;
 mod scenarios;
 mod site;

@@ -127,8 +127,10 @@ impl Place {
         }
     }
 
+    /// The machines with a volume.
     pub fn all(&self) -> Vec<&Machine> {
-        self.machines.values().map(|machine| &**machine).collect()
+        let machines = self.machines.values().map(|machine| &**machine);
+        machines.filter(|machine| !machine.is_router()).collect()
     }
 
     /// Now, on the clock of the history.
@@ -192,6 +194,7 @@ impl Place {
         let machine = Arc::clone(&self.machines[server]);
         let disk = machine.disk();
         println!("fault {now:?} {server} {change:?}");
+        self.note_disruption(sim, change);
         if let Change::Begins(fault) = change {
             self.recorded_faults.insert(fault);
         }
@@ -319,6 +322,7 @@ impl Place {
             Change::Killed | Change::Started
                 if !self.joined && machine.number() == self.site.topology.spare() => {}
             Change::Killed => self.killed(server, CrashKind::ProcessDeath, now),
+            Change::Started if machine.is_router() => {}
             Change::Started => {
                 self.memory.started(server, now);
                 disk.set_hang(self.hangs.get(server).copied());
@@ -326,6 +330,22 @@ impl Place {
             Change::Begins(_) | Change::Ends(_) => {}
         }
         true
+    }
+
+    /// Tells the router's consumers about a change that may keep a cancelled receive from returning its message.
+    fn note_disruption(&self, sim: &Sim<'_>, change: Change) {
+        let Some(polls) = &self.site.router_polls else {
+            return;
+        };
+        match change {
+            Change::Begins(fault) if fault.cuts_off() => polls.begin_disruption(),
+            Change::Ends(fault) if fault.cuts_off() => polls.end_disruption(sim.elapsed()),
+            Change::Killed
+            | Change::Begins(Fault::Sleep | Fault::Restart | Fault::BitRot | Fault::WallClock) => {
+                polls.note_disruption(sim.elapsed())
+            }
+            Change::Started | Change::Begins(_) | Change::Ends(_) => {}
+        }
     }
 
     /// Takes from one file what was written during `LostWrites`. Describes the loss; `None` if there is no file yet.
@@ -379,7 +399,7 @@ impl Place {
     }
 
     fn set_bandwidth(&self, machine: u64, bytes_per_second: Option<u64>) {
-        for other in 1..=self.site.topology.spare() {
+        for other in 1..=self.machines.len() as u64 {
             self.site
                 .links
                 .set_bandwidth(machine, other, bytes_per_second);
@@ -388,7 +408,7 @@ impl Place {
 
     /// `blocks` decides for each other machine whether connections from it, and to it, are blocked.
     fn set_blocked(&mut self, machine: u64, blocks: impl Fn(&mut StdRng) -> (bool, bool)) {
-        for other in (1..=self.site.topology.spare()).filter(|it| *it != machine) {
+        for other in (1..=self.machines.len() as u64).filter(|it| *it != machine) {
             let (inbound, outbound) = blocks(&mut self.rng);
             self.site.links.set_blocked(other, machine, inbound);
             self.site.links.set_blocked(machine, other, outbound);
@@ -407,7 +427,10 @@ impl Place {
     }
 
     fn killed(&mut self, server: &'static str, crash: CrashKind, now: Duration) {
-        self.memory.killed(server, now);
+        // A router does not keep the cluster's time.
+        if !self.machines[server].is_router() {
+            self.memory.killed(server, now);
+        }
         let at_us = now.as_micros() as u64;
         self.gone.push(Mark::NodeGone { at_us });
         self.machines[server].died(crash);
@@ -430,6 +453,7 @@ impl Place {
             };
             println!("fault {now:?} {server} ended: {aborted:?} {ended:?} {crash:?}");
             sim.crash(server);
+            self.note_disruption(sim, Change::Killed);
             self.killed(server, crash, now);
             if ended != Some(Ended::Left) {
                 faults.start_again(server, sim.elapsed() + AWAY);

@@ -19,6 +19,7 @@ use super::issuer::Issuer;
 use super::links::Links;
 use super::operator::Operator;
 use super::queues::PORT;
+use super::router_polls::RouterPolls;
 use super::tenants::Tenants;
 
 /// Of the scenarios. Runs with random faults draw their number.
@@ -66,6 +67,8 @@ pub struct Site {
     pub issuer: Arc<Issuer>,
     pub tenants: Tenants,
     pub backlog: Backlog,
+    /// Set if a run with random faults has a router.
+    pub router_polls: Option<RouterPolls>,
     pub operator: Operator,
     /// What replicas have applied.
     pub applied: AppliedEntries,
@@ -132,6 +135,7 @@ impl Site {
             issuer: Arc::default(),
             tenants: Tenants::default(),
             backlog: Backlog::default(),
+            router_polls: None,
             operator: Operator::new(),
             applied: AppliedEntries::default(),
             leaver: OnceLock::new(),
@@ -148,6 +152,9 @@ impl Site {
         if config.roles.storage {
             config.cluster.peer_listen = Some((Ipv4Addr::UNSPECIFIED, PEER_PORT).into());
             config.cluster.advertise = Some(peer_address(number));
+        } else if self.router_polls.is_some() {
+            // The smallest budget that the server accepts.
+            config.limits.bodies_bytes = 3 * config.limits.request_bytes;
         }
         config
     }

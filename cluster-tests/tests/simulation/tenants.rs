@@ -248,7 +248,7 @@ pub async fn create(
     find(node, queue).await
 }
 
-async fn find(node: &Node, (tenant, name): Queue<'_>) -> Option<Arc<QueueRecord>> {
+pub async fn find(node: &Node, (tenant, name): Queue<'_>) -> Option<Arc<QueueRecord>> {
     let tenant = TenantId::parse(tenant).expect("twelve digits");
     node.find_queue(tenant, name).await.ok()?
 }
