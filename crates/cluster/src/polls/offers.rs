@@ -59,10 +59,11 @@ impl Offers {
         offer.has_delivered = false;
     }
 
-    /// Claims up to `max` messages of the next partition that has any.
-    pub fn claim(&mut self, max: u16) -> Option<Claim> {
+    /// Claims up to `max` messages of the next partition that has any and whose index is eligible.
+    pub fn claim(&mut self, max: u16, is_eligible: impl Fn(usize) -> bool) -> Option<Claim> {
         let mut rotation = (self.next..self.offers.len()).chain(0..self.next);
-        let index = rotation.find(|index| !self.offers[*index].is_exhausted())?;
+        let index =
+            rotation.find(|index| !self.offers[*index].is_exhausted() && is_eligible(*index))?;
         self.next = index + 1;
         let offer = &mut self.offers[index];
         let messages = max.min(u16::try_from(offer.messages).unwrap_or(u16::MAX));
@@ -92,7 +93,7 @@ mod tests {
         let mut offers = Offers::new(3);
         offers.set(0, 25, 25);
         offers.set(2, 1_000, 2);
-        let claims: Vec<_> = std::iter::from_fn(|| offers.claim(10))
+        let claims: Vec<_> = std::iter::from_fn(|| offers.claim(10, |_| true))
             .map(|claim| (claim.index, claim.messages))
             .collect();
         assert_eq!(claims, [(0, 10), (2, 10), (0, 10), (2, 10), (0, 5)]);
@@ -103,9 +104,9 @@ mod tests {
         let mut offers = Offers::new(2);
         offers.set(1, 100, 100);
         for has_delivered in [true, false] {
-            let claim = offers.claim(1).unwrap();
+            let claim = offers.claim(1, |_| true).unwrap();
             offers.release(claim, has_delivered);
         }
-        assert!(offers.claim(1).is_none());
+        assert!(offers.claim(1, |_| true).is_none());
     }
 }

@@ -131,7 +131,7 @@ impl WaitList {
     ) -> Result<Permit<'_>, Waiting<'_>> {
         let mut state = self.state.lock();
         self.poll_arrived.notify_waiters();
-        if let Some(claim) = self.claim(&mut state, max) {
+        if let Some(claim) = self.claim(&mut state, max, &[]) {
             return Ok(self.permit(claim));
         }
         state.next_ticket += 1;
@@ -153,9 +153,9 @@ impl WaitList {
         })
     }
 
-    /// A permit for up to `max` messages that no waiting poll needs.
-    pub fn spare_permit(&self, max: u16) -> Option<Permit<'_>> {
-        let claim = self.claim(&mut self.state.lock(), max)?;
+    /// A permit for up to `max` messages that no waiting poll needs. It skips the offers of `excluded`.
+    pub fn spare_permit(&self, max: u16, excluded: &[PartitionId]) -> Option<Permit<'_>> {
+        let claim = self.claim(&mut self.state.lock(), max, excluded)?;
         Some(self.permit(claim))
     }
 
@@ -245,14 +245,15 @@ impl WaitList {
         }
     }
 
-    fn claim(&self, state: &mut State, max: u16) -> Option<Claim> {
+    fn claim(&self, state: &mut State, max: u16, excluded: &[PartitionId]) -> Option<Claim> {
         let claim = match &mut state.supply {
             Supply::Credit(credit) => credit.take().then_some(Claim {
                 index: 0,
                 messages: max,
             })?,
             Supply::Offers(offers) => {
-                let claim = offers.claim(max)?;
+                let claim =
+                    offers.claim(max, |index| !excluded.contains(&self.partitions[index]))?;
                 self.notify_if_exhausted(offers, claim.index);
                 claim
             }
@@ -269,7 +270,7 @@ impl WaitList {
 
     fn issue_permits(&self, state: &mut State) {
         while let Some((key, max)) = state.next_poll()
-            && let Some(claim) = self.claim(state, max)
+            && let Some(claim) = self.claim(state, max, &[])
         {
             let poll = state.polls.remove(&key).expect("the poll was just found");
             // A poll leaves the list before it drops its receiver.
@@ -391,7 +392,7 @@ mod tests {
     #[tokio::test(crate = "seeded", start_paused = true)]
     async fn idle_credit_goes_to_the_latest_poll_and_a_dropped_poll_passes_it_on() {
         let list = list(1);
-        let [first, _second] = [(); 2].map(|()| list.spare_permit(10).unwrap());
+        let [first, _second] = [(); 2].map(|()| list.spare_permit(10, &[]).unwrap());
         let [early, middle, late] = [5, 10, 20].map(|seconds| waiting(&list, seconds));
         first.finish(Outcome::Empty);
         drop(late);

@@ -181,3 +181,23 @@ async fn a_short_poll_finds_each_acknowledged_message() {
         assert_eq!(bodies(&received), [number]);
     }
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_response_has_each_message_once_at_a_visibility_timeout_of_zero() {
+    let fixture = Fixture::with_spread(2).await;
+    for number in 0..52 {
+        send(&fixture.router, &fixture.queue, vec![message(number)]).await;
+    }
+    // The probes report all messages. Short polls then take all but one.
+    assert_eq!(fixture.poll(1).await, 1);
+    for _ in 0..5 {
+        let received = fixture.router.received(&fixture.queue, up_to(10)).await;
+        assert_eq!(received.len(), 10);
+    }
+    let request = ReceiveRequest {
+        visibility_timeout_ms: Some(0),
+        ..waiting(20)
+    };
+    let received = fixture.router.received(&fixture.queue, request).await;
+    assert_eq!(received.len(), 1, "{:?}", bodies(&received));
+}

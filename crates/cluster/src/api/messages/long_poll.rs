@@ -60,7 +60,8 @@ impl Receive<'_> {
                 Err(waiting) => waiting.permit().await,
             };
             let Some(permit) = permit else { break };
-            if !self.node.router().has_leader(permit.partition()) {
+            let partition = permit.partition();
+            if !self.node.router().has_leader(partition) {
                 continue;
             }
             pending.add(self.use_permit(permit, self.request.max, attempt).await);
@@ -70,7 +71,7 @@ impl Receive<'_> {
             if !pending.is_empty() {
                 // One partition has all messages of an attempt, and one has the delivery turn.
                 if attempt.is_none() && !self.queue.takes_turns() {
-                    self.fill_from_offers(pending, &list).await;
+                    self.fill_from_offers(pending, &list, partition).await;
                 }
                 return;
             }
@@ -96,8 +97,16 @@ impl Receive<'_> {
         answer
     }
 
-    /// Adds offered messages that no other poll waits for.
-    async fn fill_from_offers(&self, pending: &mut PendingReceive, list: &WaitList) {
+    /// Adds offered messages that no other poll waits for to those of the partition `first`.
+    ///
+    /// No partition gets a second receive, which would repeat the messages whose visibility timeout is zero.
+    async fn fill_from_offers(
+        &self,
+        pending: &mut PendingReceive,
+        list: &WaitList,
+        first: PartitionId,
+    ) {
+        let mut visited = vec![first];
         let mut ends = Some(Instant::now() + FILL_TIMEOUT);
         loop {
             let at_once = self.partitions_at_once(self.missing(pending));
@@ -106,10 +115,11 @@ impl Receive<'_> {
             let requests = FuturesUnordered::new();
             while missing > 0
                 && requests.len() < at_once
-                && let Some(permit) = list.spare_permit(missing)
+                && let Some(permit) = list.spare_permit(missing, &visited)
             {
                 let messages = permit.messages();
                 missing -= messages;
+                visited.push(permit.partition());
                 requests.push(self.use_permit(permit, messages, None));
             }
             if requests.is_empty() || !gather(pending, requests, &mut ends).await {
