@@ -173,3 +173,26 @@ async fn an_exhausted_memory_budget_shows_in_the_cluster_status() {
         [1, 2, 3]
     );
 }
+
+/// The pusher of a webhook needs the size to reserve more for its next receive.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_receive_reports_the_size_of_a_message_that_exceeds_its_estimate() {
+    let (node, queue) = start_with_queue().await;
+    let underestimated = Outgoing {
+        body: vec![1; 3_000].into(),
+        size_bytes: 1_000,
+        ..message(1)
+    };
+    send(&node, &queue, vec![underestimated]).await;
+
+    let error = node.receive_at_most(&queue, up_to(1), 2_000).await.err();
+
+    assert!(
+        matches!(
+            error,
+            Some(ReceiveError::Call(CallError::NoRoom { bytes: 3_000.. }))
+        ),
+        "{error:?}"
+    );
+    assert_eq!(node.received(&queue, waiting(5)).await[0].receive_count, 1);
+}

@@ -162,6 +162,36 @@ async fn a_receive_that_was_given_up_hands_nothing_out() {
     node.stop().await;
 }
 
+/// The router does not repeat a confirmed return, so the next leader must find the return in the log.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_return_is_not_confirmed_while_its_receive_waits_to_be_proposed() {
+    let (node, queue) = start_with_queue().await;
+    send(&node, &queue, vec![message(1)]).await;
+    let handle = hosted(&node, queue.descriptor.spread[0]);
+    let submit = |number, operation| {
+        handle.submit(
+            command(&queue, number, operation),
+            Vec::new(),
+            None,
+            None,
+            false,
+        )
+    };
+    let index_before = handle.applied_index();
+    let mut receive = Box::pin(submit(1, receive_operation(1)));
+    let started = std::future::poll_fn(|cx| Poll::Ready(receive.as_mut().poll(cx).is_pending()));
+    assert!(started.await, "the leader has not run yet");
+
+    let operation = Operation::ReturnUnread {
+        receive: RequestId(1),
+        deliveries: Vec::new(),
+    };
+    submit(2, operation).await.expect("confirmed");
+
+    assert!(handle.applied_index() > index_before);
+    assert_eq!(node.received(&queue, up_to(1)).await[0].receive_count, 1);
+}
+
 /// When a link heals, the attempts that a router has abandoned arrive together with the one that it awaits.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn abandoned_attempts_of_a_receive_do_not_hide_its_messages_from_the_last_one() {
