@@ -509,6 +509,11 @@ fn operations() -> Vec<Vec<Command>> {
     entries.extend(topic_commands().into_iter().map(|it| vec![it]));
     entries.extend(option_commands().into_iter().map(|it| vec![it]));
     entries.push(turn_commands());
+    let [limited, undo] = queue_options::undone_receive(RequestId(38));
+    entries.push(vec![
+        command(38, STANDARD, limited),
+        command(39, STANDARD, undo),
+    ]);
     let all = entries.iter().flatten().cloned();
     let numbered = (40..).zip(all).map(|(request, command)| Command {
         request_id: RequestId(request),

@@ -1,8 +1,9 @@
 //! Seeds for the queue machine: queue options, timers and replays.
 
 use hikyaku_queue::{
-    Destination, Extensions, MessageOptions, Name, Operation, PartitionId, Priority, QueueId,
-    QueueOptions, ReplayItem, ReplayOrder, ReplayStep, SendMessage, SubscriptionId, Target,
+    ByteLimit, Destination, Extensions, MessageOptions, Name, Operation, PartitionId, Priority,
+    QueueId, QueueOptions, ReplayItem, ReplayOrder, ReplayStep, RequestId, SendMessage,
+    SubscriptionId, Target,
 };
 
 /// That of the first subscriber of a publish.
@@ -89,4 +90,24 @@ pub fn replay(through: Name) -> Operation {
         is_last: false,
         has_failed: false,
     })
+}
+
+/// A receive with a byte limit, and the operation that undoes it if it has the id `receive`.
+pub fn undone_receive(receive: RequestId) -> [Operation; 2] {
+    let limit = ByteLimit {
+        bytes: 1_000,
+        least_bytes: Some(1),
+    };
+    [
+        Operation::Receive {
+            max: 10,
+            visibility_timeout_ms: None,
+            attempt_id: None,
+            limit: Some(limit),
+        },
+        Operation::UndoReceive {
+            receive,
+            deliveries: Vec::new(),
+        },
+    ]
 }
