@@ -437,7 +437,7 @@ fn pass_on(guard: ReceiveGuard, found: &mut Result<Found, CallError>, no_effect:
             Some(first) => first.guard = Some(Box::new(guard)),
             None => guard.confirm(),
         },
-        Err(CallError::NoRoom { .. }) if no_effect => guard.confirm(),
+        Err(CallError::NoRoom { .. } | CallError::Overloaded) if no_effect => guard.confirm(),
         Err(_) => drop(guard),
     }
 }

@@ -69,7 +69,6 @@ impl Receive<'_> {
             match response {
                 _ if left.is_zero() => return response,
                 Ok(PartitionAnswer::Empty | PartitionAnswer::OverInFlightLimit) => {}
-                Err(CallError::Overloaded) => tokio::time::sleep(MEMORY_PAUSE).await,
                 response => return response,
             }
         }
@@ -115,6 +114,8 @@ impl Receive<'_> {
                     must_pause = !has_byte_limits || bytes <= least_bytes;
                     least_bytes = bytes;
                 }
+                // The leader may still be returning the messages of the previous attempt.
+                Err(CallError::Overloaded) => must_pause = true,
                 response => return response,
             }
         }

@@ -90,7 +90,9 @@ impl LeaderTask {
             Operation::Receive { .. } => self.admit_receive(call),
             // The receive has handed nothing out, so nothing has to return.
             Operation::ReturnUnread { .. } | Operation::UndoReceive { .. }
-                if self.proposals.is_empty() && !self.has_taken(&call) =>
+                if self.proposals.is_empty()
+                    && self.waiting.is_empty()
+                    && !self.has_taken(&call) =>
             {
                 call.answer(Reply::Returned, self.now_ms());
             }
