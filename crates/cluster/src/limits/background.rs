@@ -101,6 +101,11 @@ pub struct BackgroundLoad {
 }
 
 impl State {
+    fn note_steady(&mut self, tenant: TenantId, now: Instant) {
+        self.activity.note(tenant, now);
+        self.steady.note(tenant, now);
+    }
+
     fn is_informed(&self, now: Instant) -> bool {
         self.informed_at
             .is_some_and(|at| now < at + ACTIVITY_LIFETIME)
@@ -171,8 +176,7 @@ impl Background {
     /// Acts on a tenant that is steady in this process, and keeps the tenant for the next report.
     pub(super) fn note_steady(&self, tenant: TenantId, now: Instant) {
         let mut state = self.state();
-        state.activity.note(tenant, now);
-        state.steady.note(tenant, now);
+        state.note_steady(tenant, now);
         state.unreported_steady.note(tenant, now);
     }
 
@@ -189,7 +193,7 @@ impl Background {
     /// Acts on the findings of the whole cluster.
     pub(super) fn learn(&self, findings: &Findings) {
         for tenant in &findings.steady {
-            self.state().steady.note(*tenant, Instant::now());
+            self.state().note_steady(*tenant, Instant::now());
         }
         for tenant in &findings.delayed {
             self.yield_to(*tenant);

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
-/// How long a write may wait in queues. With less, the slowest resource would be idle at times.
-const ALLOWED_WAIT: Duration = Duration::from_millis(4);
+/// The target on fast disks. With a lower one, the processors would be idle at times.
+const TARGET_MIN: Duration = Duration::from_millis(6);
 
 /// How often unused slots are removed.
 const PERIOD: Duration = Duration::from_secs(1);
@@ -70,7 +70,7 @@ impl Window {
 
     /// Resizes the window by at most the slots of a write.
     pub fn adapt(&mut self, write: Write, usage: Usage) {
-        let target = write.unqueued_latency + ALLOWED_WAIT;
+        let target = write.unqueued_latency.max(TARGET_MIN);
         self.mean_target = (self.mean_target * (AVERAGED_WRITES - 1) + target) / AVERAGED_WRITES;
         self.peak_slots = self.peak_slots.max(usage.slots);
         let is_late = write.latency > target;

@@ -16,7 +16,10 @@ use tokio::time::Instant;
 const STEADY_WRITES_PER_SECOND: u32 = 5;
 
 /// The total time per second by which a steady tenant's writes may be late.
-const LATENESS_PER_SECOND: Duration = Duration::from_millis(90);
+const LATENESS_PER_SECOND: Duration = Duration::from_millis(50);
+
+/// What each write adds to that allowance. Otherwise the few late writes of any busy tenant would exhaust it.
+const LATENESS_PER_WRITE: Duration = Duration::from_micros(500);
 
 /// How late a write of a nearly idle tenant may be.
 const IDLE_LATENESS_MAX: Duration = Duration::from_millis(250);
@@ -48,6 +51,12 @@ struct Allowance {
 }
 
 impl Allowance {
+    /// Returns a fraction of the whole allowance.
+    fn refund(&mut self, fraction: f64, now: Instant) {
+        let used = self.full_at.saturating_duration_since(now);
+        self.full_at = now + used.saturating_sub(REFILL.mul_f64(fraction));
+    }
+
     /// Uses a fraction of the whole allowance, and returns whether nothing is left.
     fn exhaust(&mut self, fraction: f64, now: Instant) -> bool {
         let latest = now + REFILL;
@@ -72,6 +81,10 @@ impl Writers {
             writer.steady_until = now + REFILL;
         }
         let is_delayed = if now < writer.steady_until {
+            writer.lateness.refund(
+                LATENESS_PER_WRITE.div_duration_f64(LATENESS_PER_SECOND),
+                now,
+            );
             writer
                 .lateness
                 .exhaust(lateness.div_duration_f64(LATENESS_PER_SECOND), now)

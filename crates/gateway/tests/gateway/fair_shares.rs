@@ -224,6 +224,10 @@ async fn incomplete_requests_with_a_tenants_key_id_take_neither_its_memory_nor_a
 async fn a_burst_of_long_polls_waits_for_turns_and_another_tenant_does_not() {
     let server = server_with(GatewayLimits::default()).await;
     let mut bob = server.client().await;
+    // These writes make Bob a steady tenant.
+    for _ in 0..10 {
+        act(&mut bob, BOB, "SendMessage", message(1)).await;
+    }
     let polls = join_all((0..100).map(|_| async {
         act(&mut server.client().await, ALICE, "ReceiveMessage", poll(1)).await
     }));

@@ -173,6 +173,15 @@ async fn overtaken_sends(patterns: usize) -> usize {
     let server = &server_with_keys().await;
     costly_queue(server, "q", patterns).await;
     create(&mut server.client().await, BOB, "q").await;
+    // These writes make both tenants steady, so that the window is narrow.
+    for sender in [ALICE, BOB] {
+        let mut client = server.client().await;
+        create(&mut client, sender, "warm-up").await;
+        for _ in 0..10 {
+            let members = json!({ "QueueUrl": "warm-up", "MessageBody": "m" });
+            act(&mut client, sender, "SendMessage", members).await;
+        }
+    }
     let finished = &RefCell::new(Vec::new());
 
     let senders = [ALICE, BOB].into_iter().cycle().take(2 * SENDS);

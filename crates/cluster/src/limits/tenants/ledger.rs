@@ -16,6 +16,9 @@ use crate::limits::background::{DELAY_LIFETIME, Findings};
 /// A report counts this long, which allows for one lost report at the slow interval.
 const REPORT_LIFETIME: Duration = Duration::from_secs(5);
 
+/// How long a tenant counts as steady. A tenant that works in bursts thus finds short queues at the start of each burst.
+const STEADY_FOR: Duration = Duration::from_secs(60);
+
 /// The least time between two removals of idle tenants.
 const SWEEP_INTERVAL: Duration = Duration::from_secs(30);
 
@@ -90,7 +93,7 @@ impl Ledger {
             state.delays.note(*tenant, now);
         }
         Findings {
-            steady: state.steady.tenants(now).collect(),
+            steady: state.steady.tenants_within(STEADY_FOR, now).collect(),
             delayed: state.delays.tenants_within(DELAY_LIFETIME, now).collect(),
         }
     }

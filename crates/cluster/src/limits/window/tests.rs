@@ -18,7 +18,7 @@ fn flood(start: Instant) -> (Window, Duration) {
         };
         let write = Write {
             latency: COMMIT.max(SERVICE * usage.slots as u32),
-            unqueued_latency: COMMIT,
+            unqueued_latency: 3 * COMMIT,
             slots: 1.0,
         };
         for _ in 0..usage.slots {
@@ -35,7 +35,7 @@ fn flood(start: Instant) -> (Window, Duration) {
 async fn a_flood_saturates_the_slowest_resource_and_keeps_its_queue_short() {
     let (window, highest) = flood(Instant::now());
     assert!(SERVICE * (SLOTS_MIN + window.extra_slots()) as u32 >= COMMIT);
-    assert!(highest <= COMMIT + 2 * ALLOWED_WAIT, "{highest:?}");
+    assert!(highest <= 3 * COMMIT, "{highest:?}");
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

@@ -23,7 +23,7 @@ async fn a_frequent_writer_is_reported_as_steady_once_per_second() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_nearly_idle_tenant_tolerates_more_lateness_than_a_steady_one() {
     for (interval_ms, lateness_ms, expected) in [
-        (50, 4, false),
+        (50, 2, false),
         (50, 10, true),
         (500, 250, false),
         (500, 251, true),
@@ -35,6 +35,12 @@ async fn a_nearly_idle_tenant_tolerates_more_lateness_than_a_steady_one() {
             "{lateness_ms} ms late every {interval_ms} ms"
         );
     }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn the_allowance_grows_with_the_number_of_writes() {
+    let findings = findings(1, LATENESS_PER_WRITE);
+    assert!(!findings.iter().any(|finding| finding.is_delayed));
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
