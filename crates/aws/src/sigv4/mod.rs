@@ -162,7 +162,7 @@ impl<K: Deref<Target = AccessKey>> BoundClaim<K> {
     /// Checks that the key signed this request with this body.
     pub fn verify(&self, body: &[u8]) -> Result<(), Refusal> {
         let claim = &self.claim;
-        let body_hash: [u8; 32] = Sha256::digest(body).into();
+        let body_hash = hash_body(body);
         if !claim.declared_hash.allows(&body_hash) {
             return Err(Refusal::BodyHash);
         }
@@ -176,10 +176,16 @@ impl<K: Deref<Target = AccessKey>> BoundClaim<K> {
         if !matches!(refusal, Refusal::BodyHash | Refusal::Signature) {
             return refusal.to_error();
         }
-        let body_hash: [u8; 32] = Sha256::digest(body).into();
+        let body_hash = hash_body(body);
         let shown = canonical::shown(&self.claim.canonical_head);
         let canonical_request = [shown.as_bytes(), &crate::hex::digits(&body_hash)];
         let to_sign = self.claim.string_to_sign(&body_hash);
         refusal::mismatch(&canonical_request.concat(), &to_sign)
     }
+}
+
+/// On processors without SHA instructions, `ring` uses vector instructions and `sha2` does not.
+fn hash_body(body: &[u8]) -> [u8; 32] {
+    let digest = ring::digest::digest(&ring::digest::SHA256, body);
+    digest.as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
