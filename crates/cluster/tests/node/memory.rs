@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_cluster::{
-    BodyMemory, CallError, ConditionKind, Node, Outgoing, ReceiveError, SendFailure,
+    BodyMemory, CallError, ConditionKind, Node, Outgoing, ReceiveError, ReceiveRequest, SendFailure,
 };
 use hikyaku_metadata::{CreateQueue, QueueRecord, TenantId};
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use super::health::reporters;
 use super::support::{
@@ -195,4 +195,30 @@ async fn a_receive_reports_the_size_of_a_message_that_exceeds_its_estimate() {
         "{error:?}"
     );
     assert_eq!(node.received(&queue, waiting(5)).await[0].receive_count, 1);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn large_batches_that_lack_memory_do_not_delay_other_polls() {
+    let (node, queue) = start_with_queue().await;
+    let memory = BodyMemory::new(30_000, 30_000);
+    node.share_body_memory(memory.clone());
+    for number in 0..100 {
+        let large = Outgoing {
+            body: vec![number; 1_000].into(),
+            size_bytes: 1_000,
+            ..message(number)
+        };
+        send(&node, &queue, vec![large]).await;
+    }
+    // A few messages fit, but not a tenth of a large batch.
+    let _occupied = memory.take(23_000).unwrap();
+    let poll = async |max| {
+        let request = ReceiveRequest { max, ..waiting(20) };
+        node.received(&queue, request).await.len()
+    };
+    let polls = join_all([poll(100), poll(100), poll(1)]);
+    let counts = timeout(Duration::from_secs(5), polls)
+        .await
+        .expect("no poll waits until it expires");
+    assert!(!counts.contains(&0), "{counts:?}");
 }
