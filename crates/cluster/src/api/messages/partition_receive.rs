@@ -95,13 +95,28 @@ impl Receive<'_> {
                 .div_ceil(max.clamp(1, SQS_BATCH_SIZE).into())
                 .min(bytes_max);
         }
+        let mut is_estimate = has_byte_limits && max > 1;
         while least_bytes <= bytes_max && Instant::now() < until {
             if must_pause {
                 tokio::time::sleep(MEMORY_PAUSE).await;
             }
-            let Some(reserved) = self.memory.wait_for(least_bytes, wanted_bytes, until).await
+            let deadline = if std::mem::take(&mut is_estimate) {
+                until.min(Instant::now() + MEMORY_PAUSE)
+            } else {
+                until
+            };
+            let Some(reserved) = self
+                .memory
+                .wait_for(least_bytes, wanted_bytes, deadline)
+                .await
             else {
-                break;
+                if deadline == until {
+                    break;
+                }
+                // Other polls wait behind this one, so it accepts any batch. If not even the first message fits, the
+                // leader reports its size.
+                least_bytes = 1;
+                continue;
             };
             let mut room = ResponseRoom::reserved(reserved, least_bytes);
             room.limit = room.limit.filter(|_| has_byte_limits);
