@@ -71,13 +71,15 @@ const OWN_BUDGET_MS: u64 = 20_000;
 /// The state from which a partition gets no new queues, in bytes: all its queues pause while a checkpoint is encoded.
 const CROWDED_STATE_BYTES: usize = 64 << 20;
 
-/// Limits of one hosted partition.
+/// Limits of one hosted partition, and of the probes sent to partitions.
 #[derive(Clone, Copy, Debug)]
 pub struct PartitionLimits {
     /// Calls that may wait for the leader's task; 7/8 of them for one tenant.
     pub calls: usize,
     /// Long polls that may wait at once; 7/8 of them for one tenant. Further ones are throttled.
     pub parked_polls: usize,
+    /// The probes that this process keeps at all leaders together.
+    pub probes: usize,
 }
 
 impl Default for PartitionLimits {
@@ -85,6 +87,7 @@ impl Default for PartitionLimits {
         Self {
             calls: 16_384,
             parked_polls: 100_000,
+            probes: 16_384,
         }
     }
 }

@@ -31,7 +31,9 @@ impl Fixture {
         let wires = Wires::default();
         let disks = disks();
         let nodes = cluster(&wires, &disks).await;
-        let builder = NodeBuilder::router(Arc::new(wires.used_by(ROUTER)), ROUTER);
+        let mut builder = NodeBuilder::router(Arc::new(wires.used_by(ROUTER)), ROUTER);
+        // One tenant gets the probes of one queue.
+        builder.settings.limits.probes = 4;
         let router = start_ready(builder).await;
         let attributes = Attributes {
             spread_width: Some(width),
@@ -200,4 +202,31 @@ async fn a_response_has_each_message_once_at_a_visibility_timeout_of_zero() {
     };
     let received = fixture.router.received(&fixture.queue, request).await;
     assert_eq!(received.len(), 1, "{:?}", bodies(&received));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_queue_beyond_the_probe_budget_delivers_and_gets_freed_probes() {
+    let fixture = Fixture::with_spread(2).await;
+    let attributes = Attributes {
+        spread_width: Some(2),
+        ..Attributes::default()
+    };
+    let excess = queue_with(&fixture.router, "excess", false, attributes).await;
+    let probed_poll = spawn_long_poll(&fixture.router, &fixture.queue);
+    sleep(SECOND).await;
+
+    let before = fixture.forwarded();
+    let poll = spawn_long_poll(&fixture.router, &excess);
+    sleep(SECOND).await;
+    assert_eq!(fixture.forwarded(), before, "the queue has no probes");
+    send(&fixture.nodes[0], &excess, vec![message(1)]).await;
+    let sent_at = Instant::now();
+    assert_eq!(bodies(&poll.await.unwrap().unwrap()), [1]);
+    assert!(sent_at.elapsed() < 2 * SECOND);
+
+    let _poll = spawn_long_poll(&fixture.router, &excess);
+    let before = fixture.forwarded();
+    probed_poll.abort();
+    sleep(7 * SECOND).await;
+    assert!(fixture.forwarded() >= before + 2, "the queue has probes");
 }

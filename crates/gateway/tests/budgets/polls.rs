@@ -10,7 +10,7 @@ use hikyaku_queue::PartitionId;
 use hikyaku_test_node::{LinkState, address};
 use serde_json::json;
 use tokio::io::AsyncReadExt;
-use tokio::time::sleep;
+use tokio::time::{sleep, timeout};
 
 use crate::meter;
 use crate::routed::{
@@ -105,29 +105,69 @@ fn an_idle_poll_takes_little_memory_at_any_spread() {
 }
 
 #[test]
-fn the_widest_spread_at_most_doubles_the_peer_traffic_of_a_message() {
+fn polls_of_many_wide_queues_take_little_memory_and_delay_no_other_tenant() {
+    const PROBED: usize = 2;
+    const EXCESS: usize = 16;
+    meter::run(async {
+        let cluster = RoutedCluster::start(WIDEST_SPREAD).await;
+        let router = &cluster.router;
+        router.create_queue(ALICE, QUEUE, WIDEST_SPREAD).await;
+        let queues: Vec<_> = (0..PROBED + EXCESS)
+            .map(|number| format!("idle-{number}"))
+            .collect();
+        for queue in &queues {
+            router.create_queue(BOB, queue, WIDEST_SPREAD).await;
+        }
+        let mut polls = Vec::new();
+        for queue in &queues[..PROBED] {
+            polls.push(router.begin_poll(BOB, queue, 1).await);
+        }
+        sleep(Duration::from_secs(3)).await;
+        let before = meter::held_bytes();
+
+        for queue in &queues[PROBED..] {
+            polls.push(router.begin_poll(BOB, queue, 1).await);
+        }
+        sleep(QUIESCENCE).await;
+
+        let bytes = meter::held_bytes().saturating_sub(before) / EXCESS;
+        assert!(
+            bytes <= IDLE_POLL_BYTES_MAX,
+            "the only poll of a queue takes {bytes} bytes"
+        );
+        let poll = router.begin_poll(ALICE, QUEUE, 1).await;
+        sleep(QUIESCENCE).await;
+        router.send(QUEUE, 1, "m").await;
+        let messages = timeout(QUIESCENCE, read_first_deliveries(poll)).await;
+        assert_eq!(messages.expect("a probe reports the message").len(), 1);
+        drop(polls);
+    });
+}
+
+#[test]
+fn the_widest_spread_at_most_doubles_the_peer_calls_of_a_message() {
     meter::run(async {
         let cluster = RoutedCluster::start(WIDEST_SPREAD).await;
 
-        let narrow = forwarded_bytes_per_message(&cluster, 1).await;
-        let wide = forwarded_bytes_per_message(&cluster, WIDEST_SPREAD).await;
+        let narrow = peer_calls_of_messages(&cluster, 1).await;
+        let wide = peer_calls_of_messages(&cluster, WIDEST_SPREAD).await;
 
         assert!(
             wide <= 2 * narrow,
-            "{wide} bytes per message, and {narrow} with one partition"
+            "{wide} calls, and {narrow} with one partition"
         );
     });
 }
 
-/// Sends single messages to waiting workers. The bodies have one byte, so the traffic measures the number of calls.
-async fn forwarded_bytes_per_message(cluster: &RoutedCluster, spread: u32) -> u64 {
+/// Sends single messages to waiting workers, and counts the router's calls.
+async fn peer_calls_of_messages(cluster: &RoutedCluster, spread: u32) -> u64 {
     const MESSAGES: u64 = 64;
     let router = &cluster.router;
     let queue = format!("spread-{spread}");
     router.create_queue(ALICE, &queue, spread).await;
     let polls = router.begin_polls(ALICE, &queue, 4).await;
     let mut workers: FuturesUnordered<_> = polls.into_iter().map(read_first_deliveries).collect();
-    let before = cluster.forwarded_bytes();
+    let before = cluster.peer_calls();
     for _ in 0..MESSAGES {
         router.send(&queue, 1, "m").await;
         let messages = workers.next().await.unwrap();
@@ -138,7 +178,7 @@ async fn forwarded_bytes_per_message(cluster: &RoutedCluster, spread: u32) -> u6
             router.begin_poll(ALICE, &queue, 1).await,
         ));
     }
-    (cluster.forwarded_bytes() - before) / MESSAGES
+    cluster.peer_calls() - before
 }
 
 #[test]

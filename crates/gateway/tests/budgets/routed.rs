@@ -57,6 +57,8 @@ impl RoutedCluster {
         }
         let mut builder = NodeBuilder::router(Arc::new(wires.used_by(ROUTER)), ROUTER);
         builder.settings.partitions = partitions;
+        // One tenant gets the probes of two queues with the widest spread.
+        builder.settings.limits.probes = 128;
         let router = builder.start().await;
         wait_until_finalized(&router).await;
         let router = Endpoint::of(router);
@@ -68,12 +70,10 @@ impl RoutedCluster {
         }
     }
 
-    /// All that the router has sent to the nodes.
-    pub fn forwarded_bytes(&self) -> u64 {
-        NODES
-            .iter()
-            .map(|node| self.wires.carried(ROUTER, *node))
-            .sum()
+    /// The requests that the router has sent to the nodes.
+    pub fn peer_calls(&self) -> u64 {
+        let [(_, forwarded), (_, others)] = self.router.0.node.peer_requests();
+        forwarded + others
     }
 }
 
