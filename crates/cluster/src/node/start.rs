@@ -49,6 +49,7 @@ use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
 use crate::metadata::notifier::ChangeNotifier;
 use crate::partition::Wakeups;
+use crate::polls::WaitLists;
 use crate::ports::ApplyObserver;
 use crate::queue_reports::QueueReports;
 use crate::router::Router;
@@ -170,6 +171,7 @@ impl Node {
             (router, unread, stop.subscribe()),
             |(router, unread, stop)| return_unread(router, unread, stop),
         );
+        let wait_lists = Arc::new(WaitLists::new(settings.limits.probes));
         let mut node = Self {
             returns: tokio::sync::Mutex::new(returns),
             settings_sync: Arc::new(SettingsSync::new(settings.cooldown_ms)),
@@ -185,7 +187,7 @@ impl Node {
             dissemination,
             key_use: Arc::default(),
             stored_bytes: StoredBytes::default(),
-            wait_lists: Arc::default(),
+            wait_lists,
             schedule_creations: Default::default(),
             time_keeper,
             stop,

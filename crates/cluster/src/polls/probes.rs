@@ -8,8 +8,10 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_proto::node::Receivable;
+use hikyaku_queue::Counts;
 use tokio::time::{Instant, sleep, timeout};
 
+use super::probe_budget::{ProbeBudget, Reservation};
 use super::wait_list::WaitList;
 use crate::router::{CallError, Request, Router};
 
@@ -25,6 +27,12 @@ const EMPTY_PAUSE: Duration = Duration::from_millis(20);
 /// How long the requests that follow a probe may delay the next probe.
 const FOLLOW_UP_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// The least time between two counts of a queue that has no probes.
+const COUNT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// How often a queue checks that its probes are still within the tenant's share.
+const SHARE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+
 /// The probe of one queue at one partition.
 struct Probe<'a> {
     router: &'a Router,
@@ -32,9 +40,41 @@ struct Probe<'a> {
     index: usize,
 }
 
-/// Probes the partitions of a list until the list is closed.
-pub async fn probe_partitions(router: &Router, list: Arc<WaitList>) {
-    let list = &*list;
+/// Offers the messages of a list's partitions until the list is closed.
+pub async fn watch_partitions(router: &Router, budget: &ProbeBudget, list: Arc<WaitList>) {
+    tokio::select! {
+        biased;
+        () = list.closed.notified() => {}
+        () = probe_or_count(router, budget, &list) => {}
+    }
+}
+
+async fn probe_or_count(router: &Router, budget: &ProbeBudget, list: &WaitList) {
+    loop {
+        if let Some(reservation) = budget.reserve(list.tenant, list.partitions.len()) {
+            probe_partitions(router, list, &reservation).await;
+        } else {
+            // Boxed, because it would enlarge the future of every list.
+            Box::pin(offer_counts(router, list)).await;
+            sleep(COUNT_INTERVAL).await;
+        }
+        budget.pace_count(list.tenant).await;
+        list.polled().await;
+    }
+}
+
+/// Offers the messages that the leaders have now, with one request per node.
+async fn offer_counts(router: &Router, list: &WaitList) {
+    let counts = router.peek_each(&list.partitions, list.queue).await;
+    for (index, partition) in list.partitions.iter().enumerate() {
+        let messages = counts.get(partition).map_or(0, Counts::receivable);
+        let messages = u32::try_from(messages).unwrap_or(u32::MAX);
+        list.offer(index, messages, messages);
+    }
+}
+
+/// Probes the partitions of a list until the tenant exceeds its share.
+async fn probe_partitions(router: &Router, list: &WaitList, reservation: &Reservation<'_>) {
     let mut probes = FuturesUnordered::new();
     for index in 0..list.partitions.len() {
         probes.push(
@@ -46,10 +86,8 @@ pub async fn probe_partitions(router: &Router, list: Arc<WaitList>) {
             .run(),
         );
     }
-    tokio::select! {
-        biased;
-        () = list.closed.notified() => {}
-        _ = probes.next() => {}
+    while reservation.is_within_share() {
+        timeout(SHARE_CHECK_INTERVAL, probes.next()).await.ok();
     }
 }
 
@@ -90,11 +128,8 @@ impl Probe<'_> {
         if started.elapsed() > PROBE_WAIT / 2 {
             return Ok(Receivable::default());
         }
-        // A leader before 0.23.0 reports no number.
-        let counts = self
-            .router
-            .peek_counts(request.partition, request.queue)
-            .await;
+        // A leader before 0.23.0 reports no number. The call is boxed, because it would enlarge every probe.
+        let counts = Box::pin(self.router.peek_counts(request.partition, request.queue)).await;
         let messages = counts.map_or(0, |counts| counts.receivable()).max(1);
         let messages = u32::try_from(messages).unwrap_or(u32::MAX);
         Ok(Receivable {
@@ -112,7 +147,7 @@ impl Probe<'_> {
         if !has_polls && receivable.has_other_polls {
             // A probe without a wait makes the leader notify the next process.
             let request = self.request(Duration::ZERO);
-            timeout(FOLLOW_UP_TIMEOUT, self.router.call(&request))
+            timeout(FOLLOW_UP_TIMEOUT, Box::pin(self.router.call(&request)))
                 .await
                 .ok();
         }

@@ -5,6 +5,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use hikyaku_metadata::TenantId;
 use hikyaku_queue::{PartitionId, QueueId};
 use hikyaku_tasks::Mutex;
 use tokio::sync::{Notify, oneshot};
@@ -21,10 +22,11 @@ const REMAINING_WAIT_MIN: Duration = Duration::from_secs(1);
 const IDLE_AFTER: Duration = Duration::from_secs(2);
 
 /// How long a list and its probes outlast the last poll, so that they serve the consumer's next poll.
-const UNUSED_AFTER: Duration = Duration::from_secs(10);
+const UNUSED_AFTER: Duration = Duration::from_secs(2);
 
 /// The waiting polls of one queue with one set of partitions.
 pub struct WaitList {
+    pub(super) tenant: TenantId,
     pub(super) queue: QueueId,
     pub(super) descriptor_version: u64,
     pub(super) partitions: Vec<PartitionId>,
@@ -94,6 +96,7 @@ pub enum Outcome {
 
 impl WaitList {
     pub(super) fn new(
+        tenant: TenantId,
         queue: QueueId,
         descriptor_version: u64,
         partitions: Vec<PartitionId>,
@@ -103,6 +106,7 @@ impl WaitList {
             several => Supply::Offers(Offers::new(several)),
         };
         Self {
+            tenant,
             queue,
             descriptor_version,
             offer_exhausted: partitions.iter().map(|_| Notify::new()).collect(),
@@ -379,7 +383,12 @@ mod tests {
     use super::*;
 
     fn list(partitions: u32) -> WaitList {
-        WaitList::new(QueueId(1), 1, (0..partitions).map(PartitionId).collect())
+        WaitList::new(
+            TenantId::DEFAULT,
+            QueueId(1),
+            1,
+            (0..partitions).map(PartitionId).collect(),
+        )
     }
 
     fn waiting(list: &WaitList, seconds: u64) -> Waiting<'_> {

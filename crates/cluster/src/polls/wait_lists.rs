@@ -6,22 +6,24 @@ use std::sync::Arc;
 use futures_util::StreamExt;
 use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
+use hikyaku_metadata::TenantId;
 use hikyaku_queue::{Descriptor, PartitionId, QueueId};
 use hikyaku_raft::until_tick;
 use hikyaku_tasks::Mutex;
 use tokio::sync::Notify;
 
-use super::probes::probe_partitions;
+use super::probe_budget::ProbeBudget;
+use super::probes::watch_partitions;
 use super::reports::{REPORT_INTERVAL, Reporter};
 use super::wait_list::WaitList;
 use crate::metadata::cluster_view::ClusterView;
 use crate::router::Router;
 
 /// The wait lists of this process.
-#[derive(Default)]
 pub struct WaitLists {
     state: Mutex<State>,
     has_unprobed: Notify,
+    budget: ProbeBudget,
 }
 
 #[derive(Default)]
@@ -33,15 +35,29 @@ struct State {
 }
 
 impl WaitLists {
+    /// The lists have at most `probes_max` probes together.
+    pub fn new(probes_max: usize) -> Self {
+        Self {
+            state: Mutex::default(),
+            has_unprobed: Notify::new(),
+            budget: ProbeBudget::new(probes_max),
+        }
+    }
+
     /// The list of a queue. A poll has to join it at once, because an unused list is closed.
-    pub fn of(&self, queue: &Descriptor) -> Arc<WaitList> {
+    pub fn of(&self, tenant: TenantId, queue: &Descriptor) -> Arc<WaitList> {
         let key = (queue.id, queue.visited().collect::<Vec<_>>());
         let mut state = self.state.lock();
         if let Some(list) = state.lists.get(&key) {
             list.note_use();
             return Arc::clone(list);
         }
-        let list = Arc::new(WaitList::new(queue.id, queue.version, key.1.clone()));
+        let list = Arc::new(WaitList::new(
+            tenant,
+            queue.id,
+            queue.version,
+            key.1.clone(),
+        ));
         state.lists.insert(key, Arc::clone(&list));
         if list.partitions.len() > 1 {
             state.unprobed.push(Arc::clone(&list));
@@ -71,7 +87,7 @@ impl WaitLists {
         loop {
             let unprobed = std::mem::take(&mut self.state.lock().unprobed);
             for list in unprobed {
-                probes.push(probe_partitions(router, list));
+                probes.push(watch_partitions(router, &self.budget, list));
             }
             tokio::select! {
                 biased;
@@ -86,6 +102,7 @@ impl WaitLists {
         loop {
             tokio::time::sleep(until_tick(REPORT_INTERVAL)).await;
             view.consumption.expire_waiting_polls();
+            self.budget.remove_idle_tenants();
             let lists = self.close_unused();
             reporter.report(view, &lists).await;
         }

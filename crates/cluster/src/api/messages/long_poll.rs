@@ -20,7 +20,7 @@ const SHARED_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 impl Receive<'_> {
     /// Waits for the messages of a queue with one partition.
     pub(super) async fn wait_at_one(&self, pending: &mut PendingReceive, partition: PartitionId) {
-        let list = self.node.wait_lists().of(self.queue);
+        let list = self.node.wait_lists().of(self.tenant, self.queue);
         let attempt = self.attempt_id();
         let permit = match self.join(&list) {
             Ok(permit) => Some(permit),
@@ -53,7 +53,7 @@ impl Receive<'_> {
         pending: &mut PendingReceive,
         attempt: Option<&str>,
     ) {
-        let list = self.node.wait_lists().of(self.queue);
+        let list = self.node.wait_lists().of(self.tenant, self.queue);
         while !self.left().is_zero() {
             let permit = match self.join(&list) {
                 Ok(permit) => Some(permit),

@@ -15,7 +15,7 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::future::select_all;
 use futures_util::stream::FuturesUnordered;
-use hikyaku_metadata::QueueRecord;
+use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueKind, RECEIVE_BYTES, SQS_BATCH_SIZE};
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -138,6 +138,7 @@ impl Node {
             let descriptor = &newer.as_deref().unwrap_or(queue).descriptor;
             let receive = Receive {
                 node: self,
+                tenant: queue.tenant,
                 queue: descriptor,
                 request,
                 until,
@@ -165,6 +166,8 @@ pub(super) fn response_bytes_max(request: &ReceiveRequest) -> usize {
 /// One receive under one version of the queue's descriptor.
 pub(super) struct Receive<'a> {
     pub(super) node: &'a Node,
+    /// The queue's owner.
+    pub(super) tenant: TenantId,
     pub(super) queue: &'a Descriptor,
     pub(super) request: &'a ReceiveRequest,
     pub(super) until: Instant,
@@ -188,7 +191,7 @@ impl Receive<'_> {
     ) -> Result<Vec<Delivered>, ReceiveError> {
         let is_long_poll = !self.request.wait.is_zero();
         // The polls of an idle queue add no message to those in flight.
-        let is_idle = is_long_poll && self.node.wait_lists().of(self.queue).is_idle();
+        let is_idle = is_long_poll && self.node.wait_lists().of(self.tenant, self.queue).is_idle();
         if !is_idle && !self.wait_for_in_flight_room().await {
             return match self.queue.kind {
                 QueueKind::Standard => Err(ReceiveError::OverInFlightLimit),
