@@ -25,6 +25,7 @@ pub mod latency;
 pub mod memory_pressure;
 pub mod net;
 pub mod node_search;
+mod parked_receives;
 mod peer_latency;
 pub mod peer_requests;
 pub mod peers;

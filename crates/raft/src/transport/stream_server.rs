@@ -19,12 +19,13 @@ use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, V
 use prost::Message;
 use tokio::sync::watch;
 use tokio::task::coop::unconstrained;
-use tokio::time::{Instant, Sleep};
+use tokio::time::Instant;
 use tonic::Status;
 
 use super::clocks::Clocks;
 use super::heartbeat_answers::{self, submitted_vote};
 use super::memory_pressure::MemoryPressure;
+use super::parked_receives::ParkedReceives;
 use super::peer_requests::HandlerSlot;
 use super::plain::server::{AnswerMessages, RequestMessages};
 use super::space::space_to_wire;
@@ -44,9 +45,6 @@ const UNDER_WAY_MAX: usize = 65_536;
 /// Receives of one stream that may wait for messages beside them: a few kilobytes each. They are counted
 /// apart, so that waiting receives never keep out the sends that they wait for.
 const PARKED_MAX: usize = 65_536;
-
-/// The silence after which a peer is suspected to have failed. A peer probes every second while its requests wait.
-const SUSPECTED_AFTER: Duration = Duration::from_secs(3);
 
 /// Answers in one message.
 const ANSWERS_AT_ONCE: usize = 512;
@@ -82,8 +80,7 @@ impl RequestServer {
             under_way: FuturesUnordered::new(),
             commands: BTreeMap::new(),
             parked: 0,
-            heard_at: Instant::now(),
-            silence_check: Box::pin(tokio::time::sleep(SUSPECTED_AFTER)),
+            parked_receives: ParkedReceives::new(),
             ready: wire::Answers::default(),
             ready_bytes: 0,
         };
@@ -104,9 +101,7 @@ struct Conversation {
     commands: BTreeMap<u64, Command>,
     /// How many of them wait for messages.
     parked: usize,
-    /// When the peer last sent anything.
-    heard_at: Instant,
-    silence_check: Pin<Box<Sleep>>,
+    parked_receives: ParkedReceives,
     ready: wire::Answers,
     /// The encoded size of the responses in `ready`.
     ready_bytes: usize,
@@ -116,8 +111,6 @@ struct Conversation {
 struct Command {
     abort: AbortHandle,
     parked: bool,
-    /// Whether it was aborted although the peer may still wait for it.
-    is_evicted: bool,
 }
 
 /// A request that is done with; without an answer when it was given up.
@@ -129,12 +122,12 @@ struct Done {
 impl Conversation {
     async fn next(&mut self) -> Option<Result<wire::Answers, Status>> {
         while self.ready.answers.is_empty() && self.ready.probe == 0 {
-            // Each branch takes one thing out of a queue, or waits for a time: losing one loses nothing.
+            // Each branch takes one thing out of a queue: losing one loses nothing.
             tokio::select! {
                 requests = self.requests.next(), if !self.ended => match requests {
                     // A large message is still arriving. An empty response shows the peer that the stream works.
                     Some(Ok(requests)) if requests == wire::Requests::default() => {
-                        self.heard_at = Instant::now();
+                        self.parked_receives.record_sign_of_life();
                         break;
                     }
                     Some(Ok(requests)) => self.begin(requests),
@@ -142,7 +135,6 @@ impl Conversation {
                     Some(Err(status)) => return Some(Err(status)),
                 },
                 Some(done) = self.under_way.next() => self.finish(done),
-                () = &mut self.silence_check, if self.parked > 0 => self.check_silence(),
                 else => return None,
             }
         }
@@ -168,22 +160,8 @@ impl Conversation {
         Some(Ok(answers))
     }
 
-    /// Ends the parked receives of a silent peer, which would take messages that no consumer gets.
-    fn check_silence(&mut self) {
-        let now = Instant::now();
-        let mut next_check = self.heard_at + SUSPECTED_AFTER;
-        if next_check <= now {
-            for command in self.commands.values_mut().filter(|command| command.parked) {
-                command.is_evicted = true;
-                command.abort.abort();
-            }
-            next_check = now + SUSPECTED_AFTER;
-        }
-        self.silence_check.as_mut().reset(next_check);
-    }
-
     fn begin(&mut self, requests: wire::Requests) {
-        self.heard_at = Instant::now();
+        self.parked_receives.record_sign_of_life();
         self.ready.probe = requests.probe;
         for request in requests.requests {
             let sequence = request.sequence;
@@ -241,15 +219,17 @@ impl Conversation {
         }
         let (abort, registration) = AbortHandle::new_pair();
         self.parked += usize::from(parked);
-        self.commands.insert(
-            sequence,
-            Command {
-                abort,
-                parked,
-                is_evicted: false,
-            },
-        );
+        self.commands.insert(sequence, Command { abort, parked });
         let answer = run(self.server.handler.clone(), request);
+        let answer = if parked {
+            let evicted = || failure(Reason::Slow, "the caller was unresponsive");
+            let receive = self.parked_receives.park(sequence, answer.boxed());
+            receive
+                .map(move |answer| answer.unwrap_or_else(evicted))
+                .left_future()
+        } else {
+            answer.right_future()
+        };
         let answer = Abortable::new(answer, registration);
         let done = answer.map(move |answer| Done {
             sequence,
@@ -259,18 +239,12 @@ impl Conversation {
         None
     }
 
-    fn finish(
-        &mut self,
-        Done {
-            sequence,
-            mut answer,
-        }: Done,
-    ) {
+    fn finish(&mut self, Done { sequence, answer }: Done) {
         let command = self.commands.remove(&sequence);
-        if answer.is_none() && command.as_ref().is_some_and(|command| command.is_evicted) {
-            answer = Some(failure(Reason::Slow, "the caller was unresponsive"));
+        if command.is_some_and(|command| command.parked) {
+            self.parked -= 1;
+            self.parked_receives.remove(sequence);
         }
-        self.parked -= usize::from(command.is_some_and(|command| command.parked));
         if answer.is_some() {
             let response = wire::PeerAnswer { sequence, answer };
             self.ready_bytes += response.encoded_len();
