@@ -89,3 +89,29 @@ async fn slow_consumers_share_one_limit_and_messages_beyond_it_are_not_received(
     }
     assert!(client.metric(BODY_MEMORY).await < 1_000.0);
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn the_receive_of_a_hung_consumer_counts_at_any_response_size() {
+    let server = server().await;
+    let mut client = server.client().await;
+    for (name, bytes, is_written) in [("small", 1, true), ("large", MESSAGE_BYTES, false)] {
+        let url = client.create(name, json!({})).await;
+        for _ in 0..4 {
+            let message = json!({ "QueueUrl": url, "MessageBody": "x".repeat(bytes) });
+            client.act("SendMessage", message).await;
+        }
+        let mut hung = ask_and_wait(&server, &url).await;
+        // The visibility timeout ends too.
+        sleep(GatewayLimits::default().write_timeout + Duration::from_secs(5)).await;
+        let mut response = Vec::new();
+        hung.read_to_end(&mut response).await.unwrap();
+        assert_eq!(response.len() > 4 * bytes, is_written, "{name}");
+
+        client = server.client().await;
+        let messages = client.receive(&url).await;
+        assert_eq!(
+            messages[0]["Attributes"]["ApproximateReceiveCount"], "2",
+            "{name}"
+        );
+    }
+}
