@@ -10,7 +10,7 @@ use tokio::time::Instant;
 
 /// Receives that may wait to be returned: all polls of a process can lose their connections at once. The messages of
 /// further ones come back after their visibility timeout.
-const UNREAD_RECEIVES_MAX: usize = 65_536;
+pub(crate) const UNREAD_RECEIVES_MAX: usize = 65_536;
 
 /// Owns a receive. Unless it is confirmed, its messages return to their queue, uncounted.
 #[derive(Debug)]
