@@ -136,3 +136,19 @@ fn a_late_refund_does_not_exceed_the_rate() {
     undo(&mut queue, HOUR, &receive, Vec::new());
     assert_eq!(queue.receive(HOUR, 10), []);
 }
+
+#[test]
+fn a_refund_keeps_the_order_of_groups_on_a_restarted_replica() {
+    for is_restarted in [false, true] {
+        let mut queue = with_three(FIFO);
+        queue.set_option(0, QueueOptions::RATE_PER_GROUP, Some("1/3600"));
+        queue.send_to(0, "a", "a1");
+        let receive = with_room_for(&mut queue, 2, None);
+        queue.receive_as(1, &receive);
+        if is_restarted {
+            queue.reopen();
+        }
+        undo(&mut queue, 2, &receive, Vec::new());
+        assert_eq!(queue.receive_texts(3, 10), ["m1", "a1"], "{is_restarted}");
+    }
+}
