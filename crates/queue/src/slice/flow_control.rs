@@ -113,6 +113,8 @@ impl Slice {
         {
             bucket.refund(rate, returned.len(), taken_at, now);
         }
+        // A refund can give a group its turn. Replicas number their slots differently, so the messages decide the order.
+        let mut slots = Vec::new();
         let mut tokens_by_slot: BTreeMap<u32, usize> = BTreeMap::new();
         for (name, tracked) in returned {
             let slot = match self.with(*name) {
@@ -121,10 +123,14 @@ impl Slice {
                 Messages::Fifo(_) => Some(tracked.group),
             };
             if let Some(slot) = slot {
+                slots.push(slot);
                 *tokens_by_slot.entry(slot).or_default() += 1;
             }
         }
-        for (slot, tokens) in tokens_by_slot {
+        for slot in slots {
+            let Some(tokens) = tokens_by_slot.remove(&slot) else {
+                continue;
+            };
             match &mut self.messages {
                 Messages::Standard(standard) => standard.refund_tokens(slot, tokens, taken_at, now),
                 Messages::Fifo(fifo) => fifo.refund_tokens(slot, tokens, taken_at, now),
