@@ -2,9 +2,10 @@
 
 use hikyaku_queue::{
     ByteLimit, Command, Feature, MESSAGE_OVERHEAD_BYTES, Name, Operation, QueueKind, QueueOptions,
-    Reply,
+    Reply, RequestId,
 };
 
+use crate::encodings::{command, hex};
 use crate::support::{FIFO, HOUR, QUEUE, Queue, grouped};
 
 /// What each message of these tests counts.
@@ -150,5 +151,61 @@ fn a_refund_keeps_the_order_of_groups_on_a_restarted_replica() {
         }
         undo(&mut queue, 2, &receive, Vec::new());
         assert_eq!(queue.receive_texts(3, 10), ["m1", "a1"], "{is_restarted}");
+    }
+}
+
+#[test]
+fn commands_and_replies_are_pinned() {
+    let receive = |least_bytes| Operation::Receive {
+        max: 10,
+        visibility_timeout_ms: Some(0),
+        attempt_id: Some("a".to_owned()),
+        limit: Some(ByteLimit {
+            bytes: 1_000,
+            least_bytes,
+        }),
+    };
+    let undo = Operation::UndoReceive {
+        receive: RequestId(0x0304),
+        deliveries: vec![(
+            Name {
+                index: 1,
+                ordinal: 2,
+            },
+            3,
+        )],
+    };
+    for (operation, pinned) in [
+        (receive(None), "1e0a0100010161e80700"),
+        (receive(Some(300)), "1e0a0100010161e80701ac02"),
+        (undo, "1f0000000000000000000000000000030401010203"),
+    ] {
+        let command = command(operation);
+        let bytes = command.encode();
+        assert_eq!(
+            hex(&bytes),
+            format!("0100000000000000000000000000000102a0ec96ffbc31ac0202{pinned}")
+        );
+        assert_eq!(Command::decode(&bytes), Ok(command));
+    }
+    assert_eq!(hex(&Reply::TooLarge { bytes: 300 }.encode()), "0129ac02");
+}
+
+#[test]
+fn the_mark_of_a_retried_receive_is_pinned() {
+    let mut queue = with_three(QueueKind::Standard);
+    let receive = Command {
+        request_id: RequestId(0x0304),
+        not_after: 1_000,
+        ..with_room_for(&mut queue, 1, None)
+    };
+    for mark in ["00", "02"] {
+        queue.receive_as(1, &receive);
+        queue.reopen();
+        let checkpoint = hex(&queue.partition.encode());
+        assert!(
+            checkpoint.contains(&format!("00000304e807{mark}")),
+            "{checkpoint}"
+        );
     }
 }

@@ -107,7 +107,7 @@ fn operations() -> Vec<Operation> {
     ]
 }
 
-fn command(operation: Operation) -> Command {
+pub fn command(operation: Operation) -> Command {
     Command {
         request_id: RequestId(0x0102),
         not_after: 1_700_000_020_000,

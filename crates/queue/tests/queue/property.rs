@@ -435,9 +435,10 @@ fn play_with_options(
         level: Some(feature.level()),
         ..Run::new(one_size, true)
     };
+    run.script.level = feature.level();
     for (descriptor, options) in run.script.descriptors.iter_mut().zip(options) {
         descriptor.extensions = options;
-        descriptor.set_exact_limits(feature == Feature::ExactLimits);
+        descriptor.set_exact_limits(feature.level().supports(Feature::ExactLimits));
     }
     for (day_step_ms, entry) in script {
         // The model does not know how later levels treat a step back.
@@ -490,5 +491,10 @@ proptest! {
     #[test]
     fn agrees_with_the_model_about_exact_limits(options in initial_limits(), script in limit_scripts(true), one_size: bool) {
         play_with_options(Feature::ExactLimits, options, &script, one_size);
+    }
+
+    #[test]
+    fn agrees_with_the_model_about_byte_limits_and_refunds(options in initial_limits(), script in limit_scripts(true)) {
+        play_with_options(Feature::ByteLimits, options, &script, true);
     }
 }

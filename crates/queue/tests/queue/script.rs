@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 
 use hikyaku_queue::{
-    ChosenMessage, Command, DeduplicationScope, Delivery, Descriptor, ExtensionTag, MessageId,
-    MessageOptions, MoveOrder, MoveTaskId, Operation, PartitionId, QueueId, QueueKind, QueueState,
-    Redrive, Reply, RequestId, SendMessage, TurnCommand, VisibilityChange,
+    ByteLimit, ChosenMessage, Command, DeduplicationScope, Delivery, Descriptor, ExtensionTag,
+    Feature, FormatLevel, MessageId, MessageOptions, MoveOrder, MoveTaskId, Operation, PartitionId,
+    QueueId, QueueKind, QueueState, Redrive, Reply, RequestId, SendMessage, TurnCommand,
+    VisibilityChange,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -247,6 +248,8 @@ pub struct Script {
     tasks: u128,
     /// Whether all messages are equally large.
     pub one_size: bool,
+    /// Decides whether receives have byte limits, and how they are undone.
+    pub level: FormatLevel,
 }
 
 impl Script {
@@ -270,6 +273,7 @@ impl Script {
         }
         Self {
             one_size,
+            level: FormatLevel::FIRST,
             descriptors,
             deliveries: vec![],
             receives: vec![],
@@ -301,7 +305,7 @@ impl Script {
                 max: if self.one_size { *max } else { 10.min(*max) },
                 visibility_timeout_ms: *timeout,
                 attempt_id: attempt.map(|attempt| format!("attempt {attempt}")),
-                limit: None,
+                limit: self.byte_limit(),
             },
             Step::Delete(picks) => {
                 let handles = picks.iter().map(|pick| Some(self.delivery(pick)?.receipt));
@@ -330,12 +334,9 @@ impl Script {
                 let deliveries = deliveries.iter().filter(|_| *whole).cloned();
                 let strays = strays.iter().filter_map(|pick| self.delivery(pick));
                 let deliveries = deliveries.chain(strays);
-                Operation::ReturnUnread {
-                    receive: *receive,
-                    deliveries: deliveries
-                        .map(|delivery| (delivery.name, delivery.receipt.receive_number))
-                        .collect(),
-                }
+                let names =
+                    deliveries.map(|delivery| (delivery.name, delivery.receipt.receive_number));
+                Operation::undo(self.level, *receive, names.collect())
             }
             Step::Configure(setting) => Operation::PutDescriptor(self.configure(act, setting)),
             Step::OldDescriptor => {
@@ -384,10 +385,25 @@ impl Script {
         Some(command)
     }
 
+    /// The limit of the next receive. The model knows what fits only if all messages are equally large.
+    fn byte_limit(&self) -> Option<ByteLimit> {
+        let limits = [None, Some(1), Some(2), Some(3), Some(5), Some(20)];
+        let bytes = limits[self.commands.len() % limits.len()]? * ONE_SIZE_BYTES;
+        let is_limited = self.one_size && self.level.supports(Feature::ByteLimits);
+        is_limited.then_some(ByteLimit {
+            bytes,
+            least_bytes: None,
+        })
+    }
+
     /// Handles mostly go to the queue that gave them out, whatever the act says.
     fn queue_of(&self, act: &Act, operation: &Operation) -> QueueId {
         match operation {
             Operation::ReturnUnread {
+                receive,
+                deliveries,
+            }
+            | Operation::UndoReceive {
                 receive,
                 deliveries,
             } if deliveries.len() < 9 => {

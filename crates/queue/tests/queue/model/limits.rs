@@ -136,6 +136,35 @@ impl Queue {
         }
     }
 
+    /// Refunds the tokens of deliveries whose messages are still here, less what the buckets have gained since.
+    pub(super) fn refund(&mut self, unread: &[&Delivery], now: u64) {
+        let mut spenders: Vec<Option<String>> = vec![];
+        for delivery in unread {
+            if let Some(message) = self.message(delivery.name)
+                && message.number == delivery.receipt.receive_number
+            {
+                spenders.push(None);
+                spenders.extend(message.limited_group().map(|group| Some(group.to_owned())));
+            }
+        }
+        while let Some(group) = spenders.first().cloned() {
+            let tokens = spenders.iter().filter(|spender| **spender == group).count() as u64;
+            spenders.retain(|spender| *spender != group);
+            let Some(bucket) = self.buckets.iter_mut().find(|bucket| bucket.group == group) else {
+                continue;
+            };
+            let gained = (now - unread[0].receipt.received_at) * u64::from(bucket.rate.count());
+            let refunded = (tokens * bucket.period_ms()).saturating_sub(gained);
+            let missing = bucket.missing_parts(now).saturating_sub(refunded);
+            bucket.since = now;
+            bucket.spent = missing.div_ceil(bucket.period_ms());
+            bucket.parts = bucket.spent * bucket.period_ms() - missing;
+            if let Some(group) = group {
+                self.file(&group, now);
+            }
+        }
+    }
+
     /// Lets a bucket lack at least so many parts.
     pub(super) fn drain_bucket(&mut self, group: Option<&str>, missing_parts: u64, now: u64) {
         let Some(rate) = rate_of(self.options().limits, group) else {

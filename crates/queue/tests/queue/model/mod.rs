@@ -194,6 +194,8 @@ pub struct Model {
     handed_out: Vec<Grant>,
     /// What was taken back of it.
     taken_back: Vec<Grant>,
+    /// What was handed out to retries of receives with a byte limit.
+    retried: Vec<Grant>,
     arriving: Vec<Arriving>,
     /// The last item number of each delivery, by queue and source partition.
     taken: Vec<((QueueId, PartitionId), u64)>,
@@ -232,6 +234,7 @@ impl Model {
             answered: vec![],
             handed_out: vec![],
             taken_back: vec![],
+            retried: vec![],
             arriving: vec![],
             taken: vec![],
             arrived: vec![],
@@ -341,6 +344,11 @@ impl Model {
         }
         let same = |answered: &&Answered| answered.id == command.request_id;
         if let Some(answered) = self.answered.iter().find(same) {
+            if let Reply::Received(deliveries) = &answered.reply
+                && command.operation.byte_limit().is_some()
+            {
+                self.retried.extend(deliveries.iter().map(grant));
+            }
             return answered.reply.clone();
         }
         if self.tombstones.iter().any(|(id, ..)| *id == command.queue) {
@@ -410,7 +418,11 @@ impl Model {
             Operation::ReturnUnread {
                 receive,
                 deliveries,
-            } => self.return_unread(command.queue, *receive, deliveries),
+            }
+            | Operation::UndoReceive {
+                receive,
+                deliveries,
+            } => self.return_unread(command, *receive, deliveries),
             operation => queue.operate(now, name, operation),
         };
         let on_its_way = |it: &Arriving| it.target == command.queue;
@@ -443,7 +455,7 @@ impl Model {
         let without_effect = match &reply {
             Reply::Received(deliveries) => deliveries.is_empty(),
             Reply::OverInFlightLimit | Reply::TakesNoSends | Reply::Emptiness { .. } => true,
-            Reply::AttemptSpent => true,
+            Reply::AttemptSpent | Reply::TooLarge { .. } => true,
             Reply::Removed(found) => !found.contains(&true),
             _ => false,
         };
@@ -458,7 +470,14 @@ impl Model {
     }
 
     /// A receive is taken back if it can still be retried and nobody else was handed the same.
-    fn return_unread(&mut self, id: QueueId, receive: RequestId, named: &[(Name, u32)]) -> Reply {
+    fn return_unread(
+        &mut self,
+        command: &Command,
+        receive: RequestId,
+        named: &[(Name, u32)],
+    ) -> Reply {
+        let id = command.queue;
+        let is_undo = matches!(command.operation, Operation::UndoReceive { .. });
         let now = self.now;
         let answered = self.answered.iter().find(|answered| answered.id == receive);
         let Some(Reply::Received(received)) = answered
@@ -468,7 +487,17 @@ impl Model {
             return Reply::Returned;
         };
         let times = |grant: Grant| self.handed_out.iter().filter(|out| **out == grant).count();
-        let shared = received.iter().any(|delivery| times(grant(delivery)) > 1);
+        let is_by_caller = is_undo && named.is_empty();
+        let own_retries = |grant: Grant| {
+            self.retried
+                .iter()
+                .filter(|out| is_by_caller && **out == grant)
+                .count()
+        };
+        let shared = received
+            .iter()
+            .map(grant)
+            .any(|grant| times(grant) > 1 + own_retries(grant));
         let is_named = |delivery: &&Delivery| {
             let number = delivery.receipt.receive_number;
             let named = named.is_empty() || named.contains(&(delivery.name, number));
@@ -481,9 +510,12 @@ impl Model {
         self.answered.retain(|answered| answered.id != receive);
         let queue = self.queues.iter_mut().find(|q| q.descriptor.id == id);
         let queue = queue.expect("the command has met its queue");
-        for delivery in unread {
+        for delivery in &unread {
             self.taken_back.push(grant(delivery));
             queue.take_back(now, delivery);
+        }
+        if is_undo {
+            queue.refund(&unread, now);
         }
         Reply::Returned
     }

@@ -1,12 +1,18 @@
 //! The model's operations on a queue.
 
 use hikyaku_queue::{
-    ChangeVisibilityError, ChosenMessage, DeduplicationScope, DeleteError, Delivery, Feature, Name,
-    Operation, Origin, QueueKind, ReceiptHandle, Reply, SendError, SendMessage, Sent,
-    VisibilityChange,
+    ChangeVisibilityError, ChosenMessage, DeduplicationScope, DeleteError, Delivery, Feature,
+    MESSAGE_OVERHEAD_BYTES, Name, Operation, Origin, QueueKind, ReceiptHandle, Reply, SendError,
+    SendMessage, Sent, VisibilityChange,
 };
 
 use super::{Attempt, HOUR, Message, PRIORITIES, Queue, Remembered};
+
+/// How many more messages fit into the byte limit of a receive.
+struct Space {
+    messages: usize,
+    is_exceeded: bool,
+}
 
 fn sequence(name: Name) -> u64 {
     139 * (1 << 56) + name.index * (1 << 16) + u64::from(name.ordinal)
@@ -36,7 +42,7 @@ impl Queue {
                 max,
                 visibility_timeout_ms,
                 attempt_id,
-                ..
+                limit,
             } => {
                 let timeout =
                     visibility_timeout_ms.unwrap_or(self.descriptor.visibility_timeout_ms);
@@ -47,6 +53,12 @@ impl Queue {
                     fitting.min(max.into()),
                     now + timeout,
                     attempt_id.as_deref(),
+                    &mut Space {
+                        messages: limit.map_or(usize::MAX, |limit| {
+                            limit.bytes as usize / self.message_bytes()
+                        }),
+                        is_exceeded: false,
+                    },
                 )
             }
             Operation::Delete { handles } => Reply::Deleted(
@@ -198,7 +210,26 @@ impl Queue {
         in_flight.count()
     }
 
-    fn receive(&mut self, now: u64, max: usize, until: u64, attempt: Option<&str>) -> Reply {
+    /// What each message counts towards a byte limit. The model requires equal sizes wherever a limit is reached.
+    fn message_bytes(&self) -> usize {
+        let largest = self.messages.iter().map(|message| message.bytes).max();
+        largest.unwrap_or(0) as usize + MESSAGE_OVERHEAD_BYTES
+    }
+
+    fn too_large(&self, messages: usize) -> Reply {
+        Reply::TooLarge {
+            bytes: (messages * self.message_bytes()) as u64,
+        }
+    }
+
+    fn receive(
+        &mut self,
+        now: u64,
+        max: usize,
+        until: u64,
+        attempt: Option<&str>,
+        space: &mut Space,
+    ) -> Reply {
         if self.descriptor.paused.queue {
             return Reply::Received(vec![]);
         }
@@ -211,9 +242,17 @@ impl Queue {
             let mut deliveries = vec![];
             for priority in (0..PRIORITIES).rev() {
                 let left = max.min(room) - deliveries.len();
-                deliveries.extend(self.receive_standard(priority, now, left, until));
+                deliveries.extend(self.receive_standard(priority, now, left, until, space));
+            }
+            if space.is_exceeded && deliveries.is_empty() {
+                return self.too_large(1);
             }
             return self.received(now, deliveries);
+        }
+        if let Some(again) = attempt.and_then(|id| self.clone().repeat(now, until, id))
+            && again.len() > space.messages
+        {
+            return self.too_large(again.len());
         }
         if let Some(again) = attempt.and_then(|id| self.repeat(now, until, id)) {
             return self.received(now, again);
@@ -221,7 +260,10 @@ impl Queue {
         if self.later && attempt.is_some_and(|id| self.is_spent(id)) {
             return Reply::AttemptSpent;
         }
-        let deliveries = self.receive_fifo(now, max.min(room), until);
+        let deliveries = self.receive_fifo(now, max.min(room), until, space);
+        if space.is_exceeded && deliveries.is_empty() {
+            return self.too_large(1);
+        }
         if let Some(id) = attempt
             && !deliveries.is_empty()
         {
@@ -248,12 +290,13 @@ impl Queue {
         now: u64,
         max: usize,
         until: u64,
+        space: &mut Space,
     ) -> Vec<Delivery> {
         let mut deliveries: Vec<Delivery> = vec![];
         if self.later {
             self.judge_noisy(priority, now);
         }
-        while deliveries.len() < max && self.has_room() {
+        while deliveries.len() < max && self.has_room() && !space.is_exceeded {
             let given = |name: Name| deliveries.iter().any(|delivery| delivery.name == name);
             let held = self.held_groups(now, &deliveries);
             let left: Vec<&Message> = self
@@ -269,7 +312,7 @@ impl Queue {
             let next = match (own, untouched) {
                 (Some(own), Some(untouched)) => {
                     let turn = self.own_is_next[priority];
-                    self.own_is_next[priority] = !turn;
+                    self.own_is_next[priority] ^= space.messages > 0;
                     if turn { own } else { untouched }
                 }
                 (own, untouched) => {
@@ -282,10 +325,13 @@ impl Queue {
                     }
                 }
             };
-            if self.leaves(now, next) {
+            if space.messages == 0 {
+                space.is_exceeded = true;
+            } else if self.leaves(now, next) {
                 self.leave(now, next);
                 self.watch(now);
             } else {
+                space.messages -= 1;
                 deliveries.push(self.hand_out(now, next, until));
                 self.watch(now);
                 self.judge(priority, now, next);
@@ -314,7 +360,13 @@ impl Queue {
                 .is_some_and(|limit| message.receives_here() >= limit)
     }
 
-    fn receive_fifo(&mut self, now: u64, max: usize, until: u64) -> Vec<Delivery> {
+    fn receive_fifo(
+        &mut self,
+        now: u64,
+        max: usize,
+        until: u64,
+        space: &mut Space,
+    ) -> Vec<Delivery> {
         let mut deliveries = vec![];
         let has_room = |queue: &Self| {
             let removed = queue.leaving.len() + queue.passed;
@@ -322,7 +374,7 @@ impl Queue {
         };
         for message_group in self.turns.clone() {
             let left = max - deliveries.len();
-            if left == 0 || !has_room(self) {
+            if left == 0 || !has_room(self) || space.is_exceeded {
                 break;
             }
             let left = left.min(self.tokens(Some(&message_group), now));
@@ -331,14 +383,23 @@ impl Queue {
             let visible = group.take_while(|message| self.visible_at(message) <= now);
             let names: Vec<Name> = visible.map(|message| message.name).collect();
             let mut chosen = vec![];
+            let messages_before = self.messages.len();
             for name in names {
                 match self.leaves(now, name) {
                     _ if chosen.len() == left => break,
+                    false if chosen.len() == space.messages => {
+                        space.is_exceeded = true;
+                        break;
+                    }
                     false => chosen.push(name),
                     true if has_room(self) => self.leave(now, name),
                     true => break,
                 }
             }
+            if space.is_exceeded && chosen.is_empty() && self.messages.len() == messages_before {
+                break;
+            }
+            space.messages -= chosen.len();
             for name in &chosen {
                 deliveries.push(self.hand_out(now, *name, until));
             }
