@@ -34,6 +34,7 @@ mod restored;
 mod tenancy;
 mod tenant_shares;
 mod topics;
+mod undone_receives;
 mod upgrade;
 mod waiting;
 /// Makes the fixture of a release.
@@ -394,6 +395,9 @@ async fn check_cluster_of_level_17_or_later(level: u32) -> anyhow::Result<()> {
             identity_policies::check(&servers[0]).await?;
             grants::check_namesakes(&servers[0], level).await?;
         }
+    }
+    if level >= 22 {
+        undone_receives::check(&servers[0]).await?;
     }
     events::check_extended(&servers[0]).await
 }
