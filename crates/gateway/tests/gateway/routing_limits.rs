@@ -184,13 +184,33 @@ async fn a_bus_that_skips_delivers_to_the_topic_of_a_throttled_tenant() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn copies_through_another_tenants_topic_delay_only_the_events_for_that_tenant() {
     let fixture = start_with_topic_of_bob(20).await;
-    let own = queue(&fixture, ALICE, "own").await;
+    assert_only_events_for_bob_wait(&fixture, "default").await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn copies_of_a_forwarded_event_delay_only_the_events_for_the_topics_owner() {
+    let fixture = start_with_topic_of_bob(20).await;
+    fixture
+        .events(ALICE, "CreateEventBus", json!({ "Name": "outer" }))
+        .await;
+    let default_bus = fixture.events(ALICE, "DescribeEventBus", json!({})).await;
+    for source in ["r", "own"] {
+        let targets = json!([{ "Id": "bus", "Arn": default_bus["Arn"] }]);
+        rule(&fixture, "outer", source, targets).await;
+    }
+    assert_only_events_for_bob_wait(&fixture, "outer").await;
+}
+
+/// Puts a large event for Bob's topic on `bus`, and then measures how long small events wait.
+async fn assert_only_events_for_bob_wait(fixture: &Fixture, bus: &str) {
+    let own = queue(fixture, ALICE, "own").await;
     // The first copy of an event is free, so the rule needs two targets.
     let targets = json!([{ "Id": "a", "Arn": own }, { "Id": "b", "Arn": own }]);
-    rule(&fixture, "default", "own", targets).await;
+    rule(fixture, "default", "own", targets).await;
     let time_to_put = async |source: &str, bytes: usize| {
         let detail = json!({ "a": "x".repeat(bytes) }).to_string();
-        let entry = json!({ "Source": source, "DetailType": "d", "Detail": detail });
+        let entry =
+            json!({ "EventBusName": bus, "Source": source, "DetailType": "d", "Detail": detail });
         let began = Instant::now();
         let output = fixture
             .events(ALICE, "PutEvents", json!({ "Entries": [entry] }))
