@@ -8,6 +8,7 @@ use hikyaku_cluster::{CallError, Consumer, Node, ReceiveError, ReceiveRequest};
 use hikyaku_metadata::{Attributes, QueueRecord};
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{LinkState, NodeBuilder, Wires};
+use hikyaku_test_support::wait::until;
 use tokio::time::{Instant, sleep};
 
 use super::support::{
@@ -72,6 +73,11 @@ async fn idle_polls_cost_few_requests_and_are_reported() {
     for width in [1, 2] {
         let fixture = Fixture::with_spread(width).await;
         let id = fixture.queue.descriptor.id;
+        // A leader records consumers only after it has learned the queue's tenant.
+        for node in &fixture.nodes {
+            let knows_queue = || node.catalogue().get(id).is_some();
+            until("the node knows the queue", knows_queue).await;
+        }
         let reported = async || {
             sleep(5 * SECOND).await;
             let report = fixture.nodes[0].consumption(&[id], true).await;
