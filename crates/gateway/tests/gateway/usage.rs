@@ -89,8 +89,15 @@ async fn a_receive_is_billed_if_its_client_disconnects_after_it_took_messages() 
     assert_eq!(billed().messages_received, 0);
 
     send_and_disconnect(&server, json_request("ReceiveMessage", &poll)).await;
-    assert!(client.receive(&url).await.is_empty());
     assert_eq!(billed().messages_received, 10);
+
+    // The messages return to the queue. The charge stays, because the client may have read a part of the response.
+    let received = client.receive(&url).await;
+    assert_eq!(received.len(), 10);
+    for message in &received {
+        assert_eq!(message["Attributes"]["ApproximateReceiveCount"], "1");
+    }
+    assert_eq!(billed().messages_received, 20);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
