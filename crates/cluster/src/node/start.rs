@@ -110,6 +110,7 @@ impl Node {
             Arc::clone(&parts.entropy),
             settings.request_budget,
             Delays::new(Arc::clone(&background), owner_of.clone()),
+            settings.limits.counts_per_node,
         );
         let router = Arc::new(router);
         let view = Arc::new(ClusterView {

@@ -7,7 +7,7 @@ use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueId, QueueOptions, QuietCounts};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{ATTEMPT_LIMIT, CallError, Router};
 
@@ -78,6 +78,8 @@ impl Router {
             by_group: false,
             partitions: partitions.iter().map(|partition| partition.0).collect(),
         };
+        // After the timeout, the request is sent without a permit. Otherwise one tenant's counts could hide another's messages.
+        let _permit = timeout(PEEK_LIMIT, self.count_permits.acquire(node)).await;
         let Ok(response) = self.peers.queue_counts(node, request, PEEK_LIMIT).await else {
             return Vec::new();
         };

@@ -59,6 +59,8 @@ impl RoutedCluster {
         builder.settings.partitions = partitions;
         // One tenant gets the probes of two queues with the widest spread.
         builder.settings.limits.probes = 128;
+        // The first polls of a few queues reach this limit.
+        builder.settings.limits.counts_per_node = 2;
         let router = builder.start().await;
         wait_until_finalized(&router).await;
         let router = Endpoint::of(router);
