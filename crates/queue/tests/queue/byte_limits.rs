@@ -6,7 +6,7 @@ use hikyaku_queue::{
 };
 
 use crate::encodings::{command, hex};
-use crate::support::{FIFO, HOUR, QUEUE, Queue, grouped};
+use crate::support::{FIFO, HOUR, QUEUE, Queue, grouped, message};
 
 /// What each message of these tests counts.
 const MESSAGE_BYTES: u64 = 2 + MESSAGE_OVERHEAD_BYTES as u64;
@@ -64,6 +64,44 @@ fn a_receive_takes_only_what_fits() {
         let received = queue.receive_as(2, &two);
         assert_eq!(queue.texts(&received), ["m1", "m2"]);
         assert_eq!(received[0].receive_count, 1);
+    }
+}
+
+#[test]
+fn small_messages_do_not_hide_the_size_of_the_next_batch() {
+    const LARGE_BYTES: u32 = 40_000;
+    for (kind, has_groups) in [
+        (QueueKind::Standard, false),
+        (QueueKind::Standard, true),
+        (FIFO, true),
+    ] {
+        let mut queue = Queue::with_exact_limits(kind, &[]);
+        queue.set_level_and_day(0, Feature::ByteLimits.level(), 0);
+        for number in 0..40 {
+            let text = format!("{number:02}");
+            let mut sent = if has_groups {
+                grouped(&text, &text)
+            } else {
+                message(&text)
+            };
+            if (5..10).contains(&number) {
+                sent.size_bytes = LARGE_BYTES;
+            }
+            queue.send_messages(0, vec![sent]);
+        }
+        let needed_bytes =
+            5 * (MESSAGE_BYTES + u64::from(LARGE_BYTES) + MESSAGE_OVERHEAD_BYTES as u64);
+        let expected = |queue: &Queue, now| queue.partition.expected_bytes(QUEUE, 10, None, now);
+        assert_eq!(expected(&queue, 1), needed_bytes, "{kind:?} {has_groups}");
+        for timeout_ms in [1_000, HOUR, HOUR, HOUR] {
+            assert_eq!(queue.receive_with(1, 10, Some(timeout_ms), None).len(), 10);
+        }
+        queue.reopen();
+        assert_eq!(
+            expected(&queue, 2_000),
+            needed_bytes,
+            "{kind:?} {has_groups}"
+        );
     }
 }
 
