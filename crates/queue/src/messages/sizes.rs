@@ -43,6 +43,8 @@ pub(crate) struct Sizes {
     /// By the name of the first message that was in it.
     windows: ChunkedMap<PackedName, Window>,
     total: u64,
+    /// The number of windows above the smallest class. It is not stored.
+    large_windows: usize,
 }
 
 /// Which messages may share a window: those below 4 KiB, and then by factors of four.
@@ -51,6 +53,10 @@ fn size_class(bytes: u32) -> u32 {
 }
 
 impl Window {
+    fn is_large(self) -> bool {
+        size_class(self.bytes / self.messages) > 0
+    }
+
     fn takes(self, bytes: u32) -> bool {
         // The mean of messages of one class is in that class.
         let is_alike = size_class(self.bytes / self.messages) == size_class(bytes);
@@ -68,8 +74,18 @@ impl Sizes {
                 last.messages += 1;
                 last.bytes += bytes;
             }
-            None => _ = self.windows.insert(name, Window { messages: 1, bytes }),
+            None => self.insert(name, Window { messages: 1, bytes }),
         }
+    }
+
+    fn insert(&mut self, start: PackedName, window: Window) {
+        self.large_windows += usize::from(window.is_large());
+        self.windows.insert(start, window);
+    }
+
+    /// Whether any message has 4 KiB or more.
+    pub fn has_large(&self) -> bool {
+        self.large_windows > 0
     }
 
     /// The bytes that a message counts.
@@ -117,9 +133,13 @@ impl Sizes {
         let share = u64::from(window.bytes) * u64::from(messages) / u64::from(window.messages);
         // At most all bytes of a window, which have 32 bits.
         let share = share as u32;
+        let before = *window;
         window.messages -= messages;
         window.bytes -= share;
         if window.messages == 0 {
+            self.large_windows = self
+                .large_windows
+                .saturating_sub(usize::from(before.is_large()));
             self.windows.remove(start);
         }
         self.total -= u64::from(share);
@@ -182,7 +202,7 @@ impl Sizes {
             if !rises {
                 return Err(DecodeError::Impossible("order of windows of sizes"));
             }
-            sizes.windows.insert(start, window);
+            sizes.insert(start, window);
             sizes.total += u64::from(window.bytes);
         }
         Ok(sizes)
@@ -297,6 +317,7 @@ mod tests {
                 ranges.drop_front();
                 prop_assert_eq!(sizes.check(ranges.iter(), [].into_iter()), Ok(()));
             }
+            prop_assert!(!sizes.has_large());
             prop_assert!(sizes.is_empty());
             prop_assert_eq!(sizes.total(), 0);
         }

@@ -418,6 +418,16 @@ impl TrackedMessages {
         (due.0 <= now).then_some((due.0, name(due)))
     }
 
+    /// The messages that have been visible for longest: up to `max` with a fair group, and up to `max` without.
+    pub fn longest_visible(&self, max: usize, now: u64) -> Vec<PackedName> {
+        let mut names = Vec::new();
+        for order in [&self.by_time, &self.by_time_grouped] {
+            let visible = order.iter().take_while(|(due, ())| due.0 <= now);
+            names.extend(visible.take(max).map(|(due, ())| name(due)));
+        }
+        names
+    }
+
     /// Whether any message is visible.
     pub fn has_visible(&self, now: u64) -> bool {
         let visible =

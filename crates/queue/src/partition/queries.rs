@@ -48,7 +48,8 @@ impl Partition {
         })
     }
 
-    /// The byte limit that a receive of `max` messages is likely to need, by the mean size of the queue's messages.
+    /// The byte limit that a receive of `max` messages is likely to need, by the mean size of the queue's messages
+    /// or by the sizes of the next ten, whichever is more. No command depends on it.
     pub fn expected_bytes(
         &self,
         queue: QueueId,
@@ -71,7 +72,22 @@ impl Partition {
         let largest_batch = (RECEIVE_BYTES as u64)
             .div_ceil(mean_bytes.max(1))
             .max(SQS_BATCH_SIZE.into());
-        max.min(stored).min(largest_batch) * (mean_bytes + MESSAGE_OVERHEAD_BYTES as u64)
+        let by_mean =
+            max.min(stored).min(largest_batch) * (mean_bytes + MESSAGE_OVERHEAD_BYTES as u64);
+        if !slice
+            .by_priority()
+            .any(|messages| messages.sizes().has_large())
+        {
+            return by_mean;
+        }
+        let count = max.min(u64::from(SQS_BATCH_SIZE)) as usize;
+        let upcoming_bytes: u64 = slice
+            .by_priority()
+            .flat_map(|messages| messages.upcoming_sizes(count, now))
+            .take(count)
+            .map(|bytes| u64::from(bytes) + MESSAGE_OVERHEAD_BYTES as u64)
+            .sum();
+        by_mean.max(upcoming_bytes)
     }
 
     /// Whether the answer to this request is kept. The leader proposes such a retry even if there is

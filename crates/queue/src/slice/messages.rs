@@ -70,6 +70,18 @@ impl Messages {
         either!(self, it => it.sizes())
     }
 
+    /// The sizes of up to `max` messages that the next receive is likely to take. In doubt, it assumes the larger messages.
+    pub fn upcoming_sizes(&self, max: usize, now: u64) -> Vec<u32> {
+        let names = either!(self, messages => messages.upcoming(max, now));
+        let mut sizes: Vec<u32> = names
+            .into_iter()
+            .map(|name| self.sizes().estimate(name))
+            .collect();
+        sizes.sort_unstable_by_key(|bytes| std::cmp::Reverse(*bytes));
+        sizes.truncate(max);
+        sizes
+    }
+
     /// Sets the sizes that were read from a checkpoint.
     pub fn set_sizes(&mut self, sizes: Sizes) {
         either!(self, it => it.set_sizes(sizes));

@@ -340,6 +340,20 @@ impl FairGroups {
         candidates.next().unwrap_or_default()
     }
 
+    /// Up to `max` untouched messages from each of the first `max` groups, with quiet groups before noisy ones.
+    pub fn first_untouched(&self, max: usize) -> Vec<PackedName> {
+        let groups = self
+            .quiet_untouched
+            .iter()
+            .chain(self.noisy_untouched.iter());
+        let mut names = Vec::new();
+        for (_, slot) in groups.take(max) {
+            let untouched = self.group(slot).untouched.names();
+            names.extend(untouched.take(max).map(|(name, _)| name));
+        }
+        names
+    }
+
     fn candidates_of(&self, slot: u32, now: u64) -> Candidates {
         let index_keys = self.group(slot).index_keys;
         Candidates {

@@ -66,6 +66,34 @@ impl Fifo {
         taken
     }
 
+    /// The messages that a receive of `max` is likely to take.
+    pub fn upcoming(&self, max: usize, now: u64) -> Vec<PackedName> {
+        let ready = self.turns.iter().map(|(_, slot)| slot);
+        let mut visited = Vec::new();
+        let mut names = Vec::new();
+        for slot in ready.chain(self.became_ready(now)) {
+            let missing = max - names.len();
+            if missing == 0 {
+                break;
+            }
+            if visited.contains(&slot) {
+                continue;
+            }
+            visited.push(slot);
+            let group = self.group(slot);
+            let untouched = group.untouched.names().map(|(name, _)| name);
+            names.extend(
+                group
+                    .received
+                    .iter()
+                    .copied()
+                    .chain(untouched)
+                    .take(missing),
+            );
+        }
+        names
+    }
+
     /// What a group contributes: received messages that are visible again, then untouched ones. Dead
     /// letters do not block the messages after them.
     fn pick(

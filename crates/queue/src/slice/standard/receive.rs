@@ -71,6 +71,19 @@ impl Standard {
         taken
     }
 
+    /// The messages that a receive of `max` is likely to choose from.
+    pub fn upcoming(&self, max: usize, now: u64) -> Vec<PackedName> {
+        let untouched = self.untouched.names().take(max);
+        let mut names: Vec<PackedName> = untouched.map(|(name, _)| name).collect();
+        if let Some(fair) = &self.fair {
+            names.extend(fair.first_untouched(max));
+            names.sort_unstable();
+            names.truncate(max);
+        }
+        names.extend(self.tracked.longest_visible(max, now));
+        names
+    }
+
     /// Takes the next message, if there is one and the budget admits it.
     fn take_next(
         &mut self,
