@@ -1,7 +1,5 @@
 //! How many messages one request can carry, and what a large one counts as.
 
-use crate::coded::fields;
-
 /// The most messages of a request in SQS.
 pub const SQS_BATCH_SIZE: u16 = 10;
 
@@ -28,8 +26,6 @@ pub struct ByteLimit {
     /// caller would rather raise it than get a smaller batch. The state machine ignores this field.
     pub least_bytes: Option<u32>,
 }
-
-fields! { ByteLimit { bytes, least_bytes } }
 
 /// What a receive has taken, and whether it takes more.
 #[derive(Debug)]

@@ -365,6 +365,7 @@ impl Command {
 
 fields! { Command { request_id, not_after, queue, descriptor_version, operation } }
 
+fields! { ByteLimit { bytes, least_bytes } }
 fields! { ChosenMessage { name, message_group } }
 fields! { VisibilityChange { handle, timeout_ms } }
 
