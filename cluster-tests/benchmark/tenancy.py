@@ -7,8 +7,8 @@ from contextlib import closing
 from typing import Any
 
 from clusters import Hikyaku
-from processes import BenchmarkError, Command
-from signed import Tenant, send_all
+from processes import BenchmarkError, Command, wait_until
+from signed import Connection, Tenant, send_all
 
 CONNECTIONS = 64
 
@@ -34,9 +34,25 @@ class ManyTenants(Hikyaku):
         key = self.post(f"/v1/tenants/{name}/keys", {})
         return Tenant(key["tenant"], key["id"], key["secret"])
 
+    def await_nodes(self, newest: Tenant) -> None:
+        """A follower learns of a new access key shortly after its creation."""
+
+        def know_key() -> bool:
+            try:
+                for port in self.node_ports:
+                    with closing(Connection(port)) as connection:
+                        connection.call(newest.sqs("ListQueues"))
+            except BenchmarkError:
+                return False
+            return True
+
+        wait_until(know_key, self.servers)
+
     def create_tenants(self, count: int, queues: int) -> list[Tenant]:
         """Each has so many queues, named from `queue-0` on."""
         tenants = [self.create_tenant(f"tenant-{number}") for number in range(count)]
+        if tenants:
+            self.await_nodes(tenants[-1])
         names = [f"queue-{number}" for number in range(queues)]
         requests = (tenant.sqs("CreateQueue", QueueName=name) for name in names for tenant in tenants)
         send_all(self.node_ports, requests, CONNECTIONS)
