@@ -39,6 +39,13 @@ CONDITIONS = {
 }
 
 
+def client_context(ca_file: Path) -> ssl.SSLContext:
+    """Selects the key exchange, because the system's first choice can make 10,000 handshakes take minutes."""
+    context = ssl.create_default_context(cafile=ca_file)
+    context.set_ecdh_curve("prime256v1")
+    return context
+
+
 class Production(ManyTenants):
     """The conditions `flushes` and `json` are not fixed: each measurement chooses them."""
 
@@ -46,7 +53,7 @@ class Production(ManyTenants):
         super().__init__(stack, tools, directory, flush_delay_ms=0)
         self.conditions = conditions
         self.ca_file = issue_certificates(directory) if "tls" in conditions else None
-        self.tls = ssl.create_default_context(cafile=self.ca_file) if self.ca_file else None
+        self.tls = client_context(self.ca_file) if self.ca_file else None
         self.router_ports: list[int] = []
         self.proxy: subprocess.Popen[str] | None = None
 
