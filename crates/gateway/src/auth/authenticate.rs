@@ -23,6 +23,7 @@ use http::request::Parts;
 
 use crate::auth::key_holder::{KeyError, KeyHolder};
 use crate::auth::key_users::KeyUsers;
+use crate::auth::opened_keys::{OpenedKeys, StoredKey};
 use crate::auth::sessions::Sessions;
 use crate::auth::tenant::Tenant;
 use crate::http::link::is_link;
@@ -41,6 +42,7 @@ struct Keys {
     holders: HashMap<String, KeyHolder>,
     /// Opens the secrets of the access keys in the metadata; without it this node accepts none of them.
     sealing: Option<SealingKeys>,
+    opened: OpenedKeys,
     users: KeyUsers,
     sessions: Sessions,
     region: Option<String>,
@@ -86,6 +88,7 @@ impl Access {
         Self(Kind::Keys(Box::new(Keys {
             holders,
             sealing: None,
+            opened: OpenedKeys::default(),
             users: KeyUsers::default(),
             sessions: Sessions::default(),
             region,
@@ -318,25 +321,20 @@ impl Keys {
         if owner.state != TenantState::Active || key.state != AccessKeyState::Active || is_expired {
             return Err(Refusal::InactiveAccessKey.into());
         }
-        let secret = sealing.open(owner.tenant, id, &key.sealed);
-        let secret = secret.map_err(|error| {
-            tracing::warn!(key = id, %error, "failed to decrypt the secret of an access key");
-            KeyError::Unknown
-        })?;
-        let tenant = match &restrictions.policy {
-            Some(policy) => self
+        let stored = StoredKey {
+            tenant: owner.tenant,
+            id,
+            sealed: &key.sealed,
+        };
+        let mut holder = self.opened.get(&stored, sealing)?;
+        if let Some(policy) = &restrictions.policy {
+            holder.tenant = self
                 .users
                 .get(owner.tenant, id, policy)
-                .ok_or(KeyError::Unknown)?,
-            None => Arc::new(Tenant::new(owner.tenant)),
-        };
-        let is_use_due = RecordKeyUse::is_due(key.last_used_at_ms, now_ms);
-        let key = AccessKey::new(id, secret).map_err(|_| Refusal::UnknownAccessKey)?;
-        Ok(KeyHolder {
-            key: Arc::new(key),
-            tenant,
-            is_use_due,
-        })
+                .ok_or(KeyError::Unknown)?;
+        }
+        holder.is_use_due = RecordKeyUse::is_due(key.last_used_at_ms, now_ms);
+        Ok(holder)
     }
 }
 

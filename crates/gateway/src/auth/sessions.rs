@@ -1,7 +1,7 @@
 //! Authenticates the sessions of IAM roles. Each request is checked against the current catalogue.
 //!
 //! A cache keeps decrypted sessions with their signing keys. It never evicts one session for another; it is emptied
-//! periodically instead. Without the cache a request costs about as much as one with a stored key.
+//! periodically instead.
 
 use std::collections::HashMap;
 use std::sync::{Arc, MutexGuard};
