@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::Range;
 
-use chrono::{DateTime, NaiveDate, Utc};
+use chrono::{DateTime, Datelike, NaiveDate, Timelike, Utc};
 
 /// A moment, in seconds since the epoch, of the years 0 to 9999.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -47,7 +47,11 @@ impl Timestamp {
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let moment = DateTime::from_timestamp(self.0, 0).unwrap_or(DateTime::<Utc>::MAX_UTC);
-        moment.format("%Y%m%dT%H%M%SZ").fmt(f)
+        // Every signed request needs this text, and chrono would parse a format each time.
+        let moment = moment.naive_utc();
+        let month_and_day = moment.month() * 100 + moment.day();
+        let time = moment.hour() * 10_000 + moment.minute() * 100 + moment.second();
+        write!(f, "{:04}{month_and_day:04}T{time:06}Z", moment.year())
     }
 }
 

@@ -3,10 +3,9 @@
 //! The path is percent-encoded once more than it came (all services but S3 do so), which tells every
 //! path from every other; the query is in its canonical form already but for its order.
 
-use std::fmt::Display;
+use std::fmt::{Display, Write};
 
-use sha2::{Digest, Sha256};
-
+use super::hash::sha256;
 use super::head::RequestHead;
 use super::presented::{ALGORITHM, SIGNATURE_PARAMETER};
 use super::query::{Query, is_unreserved};
@@ -18,6 +17,10 @@ use crate::hex;
 const HIDDEN: &str = "(hidden)";
 /// Which line of a canonical request has the query.
 const QUERY_LINE: usize = 2;
+/// Enough for the string to sign with any region of AWS.
+const STRING_TO_SIGN_BYTES: usize = 160;
+/// Enough for the method and for the line breaks that follow no header.
+const METHOD_AND_LINE_BREAKS_BYTES: usize = 16;
 
 /// The canonical request up to the hash of its body.
 pub(super) fn head(
@@ -26,7 +29,15 @@ pub(super) fn head(
     signed: &[SignedHeader<'_>],
     signed_names: &str,
 ) -> Vec<u8> {
-    let mut out = Vec::with_capacity(1024);
+    // A long poll keeps this buffer while it waits, so the buffer has little spare capacity.
+    let header_bytes: usize = signed
+        .iter()
+        .map(|(name, value)| name.len() + value.len() + 2)
+        .sum();
+    let target_bytes = head.path.len() + head.query.map_or(0, str::len);
+    let mut out = Vec::with_capacity(
+        METHOD_AND_LINE_BREAKS_BYTES + target_bytes + header_bytes + signed_names.len(),
+    );
     out.extend_from_slice(head.method.as_bytes());
     out.push(b'\n');
     write_path(&mut out, head.path);
@@ -88,15 +99,29 @@ fn write_value(out: &mut Vec<u8>, value: &[u8]) {
     }
 }
 
-/// What the key signs, given the canonical request as far as it is hashed: whole.
-pub(super) fn string_to_sign(timestamp: &dyn Display, scope: &Scope, canonical: Sha256) -> Vec<u8> {
+/// The hash of a whole canonical request.
+pub(super) fn request_hash(head: &[u8], body_hash: &[u8; 32]) -> [u8; 32] {
+    sha256(&[head, &hex::digits(body_hash)])
+}
+
+/// What the key signs.
+pub(super) fn string_to_sign(
+    timestamp: &dyn Display,
+    scope: &Scope,
+    request_hash: &[u8; 32],
+) -> Vec<u8> {
     let Scope {
         day,
         region,
         service,
     } = scope;
-    let text = format!("{ALGORITHM}\n{timestamp}\n{day}/{region}/{service}/aws4_request\n");
+    let mut text = String::with_capacity(STRING_TO_SIGN_BYTES);
+    writeln!(
+        text,
+        "{ALGORITHM}\n{timestamp}\n{day}/{region}/{service}/aws4_request"
+    )
+    .expect("writing to a string cannot fail");
     let mut out = text.into_bytes();
-    out.extend_from_slice(&hex::digits(&canonical.finalize().into()));
+    out.extend_from_slice(&hex::digits(request_hash));
     out
 }

@@ -3,14 +3,12 @@
 use std::fmt;
 use std::sync::{Arc, Mutex, MutexGuard};
 
-use hmac::{Hmac, KeyInit, Mac};
-use sha2::{Digest, Sha256};
+use ring::hmac;
 use zeroize::Zeroizing;
 
+use super::hash::sha256;
 use super::refusal::Refusal;
 use super::scope::Scope;
-
-type HmacSha256 = Hmac<Sha256>;
 
 /// The longest id, in characters, as IAM has it.
 const ID_MAX: usize = 128;
@@ -55,7 +53,7 @@ impl AccessKey {
     /// The key of a session: every request has to carry this token.
     #[must_use]
     pub fn of_session(mut self, token: Zeroizing<String>) -> Self {
-        self.session_token = Some(Sha256::digest(token.as_bytes()).into());
+        self.session_token = Some(sha256(&[token.as_bytes()]));
         self
     }
 
@@ -67,7 +65,7 @@ impl AccessKey {
 
     /// Whether a request with this token, or with none, may be signed with this key.
     pub(super) fn is_of_session(&self, token: Option<&str>) -> bool {
-        self.session_token == token.map(|token| <[u8; 32]>::from(Sha256::digest(token)))
+        self.session_token == token.map(|token| sha256(&[token.as_bytes()]))
     }
 
     /// Checks a signature, in a time that does not tell where it differs.
@@ -82,9 +80,7 @@ impl AccessKey {
             Some(key) => key,
             None => &self.derive_key(scope),
         };
-        let mac = keyed(&**key).chain_update(string_to_sign);
-        mac.verify_slice(signature)
-            .map_err(|_| Refusal::Signature)?;
+        hmac::verify(&keyed(&**key), string_to_sign, signature).map_err(|_| Refusal::Signature)?;
         // Only now: a client without the secret must not replace the one that is kept.
         if kept.is_none() {
             *self.last_key() = Some(SigningKey {
@@ -133,12 +129,13 @@ pub(super) fn derive_key(secret: &str, scope: &Scope) -> Zeroizing<[u8; 32]> {
     key
 }
 
-fn keyed(key: &[u8]) -> HmacSha256 {
-    HmacSha256::new_from_slice(key).expect("HMAC takes keys of every length")
+fn keyed(key: &[u8]) -> hmac::Key {
+    hmac::Key::new(hmac::HMAC_SHA256, key)
 }
 
 pub(super) fn mac(key: &[u8], text: &[u8]) -> [u8; 32] {
-    keyed(key).chain_update(text).finalize().into_bytes().into()
+    let tag = hmac::sign(&keyed(key), text);
+    tag.as_ref().try_into().expect("SHA-256 has 32 bytes")
 }
 
 #[cfg(test)]

@@ -20,6 +20,7 @@
 //! Not here: a clock, a list of keys, tenants, policies.
 
 mod canonical;
+mod hash;
 mod head;
 pub mod key;
 mod payload;
@@ -34,11 +35,11 @@ mod unverified;
 use std::fmt;
 use std::ops::Deref;
 
-use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use crate::error::AwsError;
 use crate::timestamp::Timestamp;
+use hash::sha256;
 pub use head::RequestHead;
 use key::AccessKey;
 use payload::DeclaredHash;
@@ -103,10 +104,8 @@ impl Claim {
     }
 
     fn string_to_sign(&self, body_hash: &[u8; 32]) -> Vec<u8> {
-        let mut canonical = Sha256::new();
-        canonical.update(&self.canonical_head);
-        canonical.update(crate::hex::digits(body_hash));
-        canonical::string_to_sign(&self.timestamp, &self.scope, canonical)
+        let request_hash = canonical::request_hash(&self.canonical_head, body_hash);
+        canonical::string_to_sign(&self.timestamp, &self.scope, &request_hash)
     }
 
     /// Joins the claim with its key, which must be of the same session.
@@ -162,7 +161,7 @@ impl<K: Deref<Target = AccessKey>> BoundClaim<K> {
     /// Checks that the key signed this request with this body.
     pub fn verify(&self, body: &[u8]) -> Result<(), Refusal> {
         let claim = &self.claim;
-        let body_hash = hash_body(body);
+        let body_hash = sha256(&[body]);
         if !claim.declared_hash.allows(&body_hash) {
             return Err(Refusal::BodyHash);
         }
@@ -176,16 +175,10 @@ impl<K: Deref<Target = AccessKey>> BoundClaim<K> {
         if !matches!(refusal, Refusal::BodyHash | Refusal::Signature) {
             return refusal.to_error();
         }
-        let body_hash = hash_body(body);
+        let body_hash = sha256(&[body]);
         let shown = canonical::shown(&self.claim.canonical_head);
         let canonical_request = [shown.as_bytes(), &crate::hex::digits(&body_hash)];
         let to_sign = self.claim.string_to_sign(&body_hash);
         refusal::mismatch(&canonical_request.concat(), &to_sign)
     }
-}
-
-/// On processors without SHA instructions, `ring` uses vector instructions and `sha2` does not.
-fn hash_body(body: &[u8]) -> [u8; 32] {
-    let digest = ring::digest::digest(&ring::digest::SHA256, body);
-    digest.as_ref().try_into().expect("SHA-256 has 32 bytes")
 }

@@ -3,6 +3,8 @@
 //! Everything that decides the meaning of a request must be signed: with an unsigned `X-Amz-Target`
 //! anyone who sees a request could turn a receive into a purge.
 
+use std::borrow::Cow;
+
 use super::head::RequestHead;
 use super::refusal::Refusal;
 use crate::protocol::json::{JSON_1_1_CONTENT_TYPE, JSON_CONTENT_TYPE};
@@ -44,17 +46,20 @@ pub(super) fn signed_headers<'a>(
 /// Checks that no header is unsigned that must be signed.
 fn check_unsigned(head: &RequestHead<'_>, signed: &[&str]) -> Result<(), Refusal> {
     for (name, _) in head.headers {
-        let name = name.to_ascii_lowercase();
-        if signed.binary_search(&name.as_str()).is_ok() {
+        let mut name = Cow::Borrowed(*name);
+        if name.bytes().any(|byte| byte.is_ascii_uppercase()) {
+            name.to_mut().make_ascii_lowercase();
+        }
+        if signed.binary_search(&&*name).is_ok() {
             continue;
         }
-        let may_be_unsigned = match name.as_str() {
+        let may_be_unsigned = match &*name {
             "host" | "date" => false,
             "content-type" => is_implied_content_type(head)?,
             _ => !name.starts_with("x-amz-"),
         };
         if !may_be_unsigned {
-            return Err(Refusal::UnsignedHeader(name));
+            return Err(Refusal::UnsignedHeader(name.into_owned()));
         }
     }
     Ok(())

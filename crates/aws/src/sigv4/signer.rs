@@ -1,6 +1,5 @@
 //! Signs a client's requests.
 
-use sha2::{Digest, Sha256};
 use zeroize::Zeroizing;
 
 use super::canonical;
@@ -69,8 +68,8 @@ impl Signer {
         };
         let query = Query::read(query).expect("the caller has encoded the query");
         let head = canonical::head(&head, &query, headers, &names);
-        let request = Sha256::new_with_prefix(head).chain_update(digits(body_hash));
-        let text = canonical::string_to_sign(&self.date, &self.scope, request);
+        let request_hash = canonical::request_hash(&head, body_hash);
+        let text = canonical::string_to_sign(&self.date, &self.scope, &request_hash);
         let signature = digits(&mac(&*self.key, &text));
         let (prefix, names) = (self.prefix.as_bytes(), names.as_bytes());
         [prefix, names, b", Signature=", &signature].concat()
