@@ -291,6 +291,10 @@ impl Turn {
     ) -> F::Output {
         if let Some(cost) = self.cost() {
             let lapsed = Box::pin(async {
+                if self.cost().is_none() {
+                    // The request has let its turn lapse before it began to wait.
+                    std::future::pending::<()>().await;
+                }
                 sleep(POLL_TURN + Duration::from_millis(cost).min(TURN_EXTENSION_MAX)).await;
                 if !is_long_poll() {
                     sleep(TURN - POLL_TURN + self.extension()).await;
@@ -389,8 +393,9 @@ impl Drop for Waiting<'_> {
 
 #[cfg(test)]
 mod tests {
-    use std::future::pending;
+    use std::future::{pending, poll_fn};
     use std::pin::pin;
+    use std::task::Poll;
 
     use futures_util::FutureExt;
     use futures_util::future::join_all;
@@ -495,6 +500,23 @@ mod tests {
         drop(held);
         drop(waiting);
         assert!(take(&queue, LARGE).now_or_never().is_some());
+    }
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn no_timer_wakes_a_request_that_has_let_its_turn_lapse() {
+        let turn = take(&contended(), LARGE).await.unwrap();
+        let mut polls = 0;
+        let mut request = poll_fn(|_| {
+            polls += 1;
+            turn.lapse();
+            Poll::<()>::Pending
+        });
+        tokio::select! {
+            biased;
+            () = sleep(WAIT_MAX) => {}
+            () = turn.run(Pin::new(&mut request), || true) => unreachable!(),
+        }
+        assert_eq!(polls, 1);
     }
 
     #[tokio::test(crate = "seeded", start_paused = true)]

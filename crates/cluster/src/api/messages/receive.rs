@@ -55,6 +55,11 @@ impl Node {
         self.receive_at_most(queue, request, bytes_max).await
     }
 
+    /// Whether long polls of a queue wait in this process, and none has received a message lately.
+    pub fn has_idle_polls(&self, tenant: TenantId, queue: &Descriptor) -> bool {
+        self.wait_lists().of(tenant, queue).is_idle()
+    }
+
     /// Waits until a queue is likely to have a visible message, and receives nothing. `false` when the time is over.
     pub async fn wait_for_message(
         &self,
@@ -191,7 +196,7 @@ impl Receive<'_> {
     ) -> Result<Vec<Delivered>, ReceiveError> {
         let is_long_poll = !self.request.wait.is_zero();
         // The polls of an idle queue add no message to those in flight.
-        let is_idle = is_long_poll && self.node.wait_lists().of(self.tenant, self.queue).is_idle();
+        let is_idle = is_long_poll && self.node.has_idle_polls(self.tenant, self.queue);
         if !is_idle && !self.wait_for_in_flight_room().await {
             return match self.queue.kind {
                 QueueKind::Standard => Err(ReceiveError::OverInFlightLimit),

@@ -88,6 +88,13 @@ async fn take(
         if wait_seconds == 0 {
             return std::future::pending().await;
         }
+        // This runs once the receive has begun to wait. Only an attempt goes to the leader of an idle queue.
+        if call.turn.is_taken()
+            && receive.attempt_id.is_none()
+            && call.node.has_idle_polls(queue.tenant, &queue.descriptor)
+        {
+            call.turn.lapse();
+        }
         call.stopping().await;
         if !call.connection.is_some_and(|it| it.is_evicted()) {
             call.metrics.count_ended_poll();
