@@ -51,7 +51,7 @@ pub use node::RaftNode;
 pub use old_copy::salvage::salvage_as_stale;
 pub use recovery::Survivor;
 pub use snapshot::failures::SnapshotFailure;
-pub use tick::until_tick;
+pub use tick::{extend_to_tick, until_tick};
 pub use transport::certificate::{PeerCertificate, certificate_name};
 pub use transport::clocks::WallClock;
 pub use transport::founding::{FoundingCalls, FoundingError, FoundingPeers};

@@ -18,6 +18,20 @@ pub fn until_tick(period: Duration) -> Duration {
     until_tick_at(now.unwrap_or_default(), period)
 }
 
+/// Extends `wait` by less than `period`, so that it ends at a tick. A simulation gets `wait` itself.
+pub fn extend_to_tick(wait: Duration, period: Duration) -> Duration {
+    if period.is_zero() || !has_threads() {
+        return wait;
+    }
+    let now = SystemTime::now().duration_since(UNIX_EPOCH);
+    extend_to_tick_at(now.unwrap_or_default(), wait, period)
+}
+
+fn extend_to_tick_at(now: Duration, wait: Duration, period: Duration) -> Duration {
+    let end_ns = (now + wait).as_nanos().next_multiple_of(period.as_nanos());
+    Duration::from_nanos_u128(end_ns - now.as_nanos())
+}
+
 fn until_tick_at(now: Duration, period: Duration) -> Duration {
     // Keeps a timer that fires slightly early by the wall clock from firing twice.
     let margin = period / 4;
@@ -40,6 +54,17 @@ mod tests {
         let early = Duration::from_millis(399);
         assert_eq!(until_tick_at(early, period).as_millis(), 201);
         assert_eq!(until_tick_at(early, Duration::ZERO), Duration::ZERO);
+    }
+
+    #[test]
+    fn an_extended_wait_ends_at_the_next_tick() {
+        let wait = Duration::from_secs(20);
+        let period = Duration::from_millis(100);
+        for now in (0..300).map(Duration::from_millis) {
+            let extended = extend_to_tick_at(now, wait, period);
+            assert_eq!((now + extended).as_millis() % 100, 0);
+            assert!((wait..wait + period).contains(&extended), "{now:?}");
+        }
     }
 
     #[tokio::test(crate = "seeded", start_paused = true)]

@@ -17,6 +17,7 @@ use futures_util::future::select_all;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::{QueueRecord, TenantId};
 use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueKind, RECEIVE_BYTES, SQS_BATCH_SIZE};
+use hikyaku_raft::extend_to_tick;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use super::pending_receive::{PartitionAnswer, PendingReceive};
@@ -43,6 +44,9 @@ const FILLED_FROM_ELSEWHERE: usize = 8;
 
 /// The most bytes of a large batch from one partition, which chooses its messages by estimated sizes.
 const LARGE_BATCH_BYTES_MAX: usize = 16 << 20;
+
+/// Polls expire at ticks, so that one wake-up ends many. This number makes a poll at most 0.5 % longer.
+const TICKS_PER_WAIT: u32 = 200;
 
 impl Node {
     /// Receives messages of a queue, and waits for one if requested.
@@ -136,7 +140,7 @@ impl Node {
         request: &ReceiveRequest,
         bytes_max: usize,
     ) -> Result<Vec<Delivered>, ReceiveError> {
-        let until = Instant::now() + request.wait;
+        let until = Instant::now() + extend_to_tick(request.wait, request.wait / TICKS_PER_WAIT);
         let memory = self.body_memory_of(queue.tenant).at_most(bytes_max);
         let mut newer: Option<Arc<QueueRecord>> = None;
         loop {
