@@ -242,6 +242,10 @@ const CASES: &[Case] = cases! {
         limits::throughput::requests;
     "long::scenario_limits_a_nearly_idle_tenant_slows_no_fan_out" =>
         limits::throughput::fan_out;
+    "long::scenario_limits_a_flood_through_another_process_spares_a_steady_tenant" =>
+        limits::steady::flood_elsewhere;
+    "long::scenario_limits_shares_recover_after_disks_slow_down_under_load" =>
+        limits::steady::slower_disks;
     "long::scenario_limits_ticks_arrive_once_and_wait_during_a_suspension" =>
         limits::ticks::run;
     "long::scenario_limits_on_requests_and_connections_outlast_a_router_and_a_leader" =>

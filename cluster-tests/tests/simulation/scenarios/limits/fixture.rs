@@ -155,6 +155,13 @@ impl Fixture {
         self.machines.iter().filter_map(|machine| machine.records())
     }
 
+    /// Changes the duration of a flush on all disks.
+    pub fn set_flush_time(&self, time: Duration) {
+        for machine in &self.machines {
+            machine.disk().set_flush_time(time);
+        }
+    }
+
     pub fn random_below(&self, bound: usize) -> usize {
         self.rng.borrow_mut().random_range(0..bound)
     }

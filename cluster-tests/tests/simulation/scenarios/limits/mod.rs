@@ -6,6 +6,7 @@
 //!
 //! [`random`] checks the first two after random operations, and [`ticks`] the schedules of an active and a suspended tenant.
 //! [`rates`] checks the limits on requests and connections, and [`throughput`] what a nearly idle tenant costs a busy one.
+//! [`steady`] checks the protection of a steady tenant.
 
 pub mod charges;
 pub mod consumption;
@@ -14,6 +15,7 @@ mod ledger;
 pub mod random;
 pub mod rates;
 pub mod shares;
+pub mod steady;
 mod tenant;
 pub mod throughput;
 pub mod ticks;

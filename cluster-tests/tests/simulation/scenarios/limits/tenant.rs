@@ -37,6 +37,8 @@ pub struct Tenant<'a> {
     pub id: TenantId,
     pub name: String,
     fixture: &'a Fixture,
+    /// The machine that gets its requests.
+    gateway: u64,
     idle: RefCell<Vec<Connection>>,
 }
 
@@ -83,11 +85,18 @@ impl<'a> Tenant<'a> {
             id,
             name,
             fixture,
+            gateway: fixture.site.topology.router(),
             idle: RefCell::default(),
         };
         tenant.create_queue(QUEUE).await;
         tenant.create_topic(TOPIC).await;
         tenant
+    }
+
+    /// Sends all further requests to this machine instead of the router.
+    pub fn connect_to(&mut self, machine: u64) {
+        self.gateway = machine;
+        self.idle.get_mut().clear();
     }
 
     pub async fn delete(&self) {
@@ -369,7 +378,7 @@ impl<'a> Tenant<'a> {
 
     /// Repeats a request until it succeeds or is rejected.
     async fn call(&self, sqs_action: Option<&str>, body: Bytes) -> Result<Bytes, CallError> {
-        let dialer = Dialer::new(&[host(self.fixture.site.topology.router())]);
+        let dialer = Dialer::new(&[host(self.gateway)]);
         let attempts = eventually("a request keeps failing", async || {
             let idle = self.idle.borrow_mut().pop();
             let mut connection = match idle {
