@@ -4213,6 +4213,9 @@ pub struct ProbeResponse {
     /// the receiver reaches the sender over such connections
     #[prost(bool, tag = "3")]
     pub uses_reverse: bool,
+    /// the duration of a small flush on the receiver's disk; absent: unknown
+    #[prost(uint64, optional, tag = "4")]
+    pub flush_us: ::core::option::Option<u64>,
 }
 /// Generated client implementations.
 pub mod peer_client {

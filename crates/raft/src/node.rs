@@ -358,7 +358,8 @@ impl RaftNode {
         let bytes_max = self.peers().message_bytes_max();
         let peers = PeerService::server(request_server, self.stop.subscribe(), bytes_max);
         let peers = Admission::new(peers, admitted.clone());
-        let probes = Admission::new(ProbeService::server(admitted.clone()), admitted.clone());
+        let probes = ProbeService::server(admitted.clone(), self.log.clone());
+        let probes = Admission::new(probes, admitted.clone());
         let members = NodeService::server(Arc::clone(&self.handler), bytes_max);
         let members = Admission::new(members, admitted);
         let server = tonic::transport::Server::builder()
@@ -426,6 +427,11 @@ impl RaftNode {
     /// Whether so many entries wait in memory for the disk that new message bodies should wait.
     pub fn is_backlogged(&self) -> bool {
         self.log.is_backlogged()
+    }
+
+    /// See [`Log::flush_time`].
+    pub fn flush_time(&self) -> Option<Duration> {
+        self.log.flush_time()
     }
 
     /// Tells whether this node's disk completes its calls.

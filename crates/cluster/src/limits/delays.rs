@@ -4,6 +4,9 @@
 //! covers them all. The latency is compared with the partition's *baseline*, which is the least recent latency and stands for
 //! the disks and the network.
 //!
+//! Under load, latencies cannot tell a slower disk from a longer queue. A baseline then rises only by as much as the flush
+//! time that the partition's replicas report.
+//!
 //! Only writes that commit at their first attempt are measured. Long polls, filters, slow clients and failovers therefore
 //! cause no report.
 
@@ -37,7 +40,7 @@ const TOLERATED_PER_COST: Duration = Duration::from_micros(250);
 /// A delete may take this much longer, because an idle leader lets it wait for other commands.
 const TOLERATED_LINGER: Duration = Duration::from_millis(6);
 
-/// How often baselines may rise. A baseline at most doubles each time.
+/// How often baselines may rise. Latencies can at most double a baseline each time.
 const PERIOD: Duration = Duration::from_secs(2);
 
 /// Up to this mean cost of the writes in progress, this process fills no queue. It is half of the smallest window, or
@@ -66,6 +69,7 @@ pub struct Delays {
 /// The decisions. It has no clock and does no I/O.
 struct Detector {
     baselines: BTreeMap<PartitionId, Baseline>,
+    flush_time_of: Box<dyn Fn(PartitionId) -> Option<Duration> + Send + Sync>,
     writers: Writers,
     period_began_at: Instant,
     /// The sum of latency times cost in this period.
@@ -75,16 +79,22 @@ struct Detector {
 struct Baseline {
     latency: Duration,
     least_in_period: Option<Duration>,
+    /// The most time that the flush in `latency` can have taken.
+    flush_time: Duration,
+    /// How much longer a flush takes now. The baseline is `latency` plus this time.
+    slowdown: Duration,
 }
 
 impl Delays {
     /// `owner_of` returns the tenant of a queue, topic or bus.
+    /// `flush_time_of` returns how long a partition's disks take for a small flush.
     pub fn new(
         background: Arc<Background>,
         owner_of: impl Fn(QueueId) -> Option<TenantId> + Send + Sync + 'static,
+        flush_time_of: impl Fn(PartitionId) -> Option<Duration> + Send + Sync + 'static,
     ) -> Self {
         Self {
-            detector: Mutex::new(Detector::new(Instant::now())),
+            detector: Mutex::new(Detector::new(flush_time_of, Instant::now())),
             owner_of: Box::new(owner_of),
             background,
             requests: OnceLock::new(),
@@ -150,9 +160,13 @@ impl Commit {
 }
 
 impl Detector {
-    fn new(now: Instant) -> Self {
+    fn new(
+        flush_time_of: impl Fn(PartitionId) -> Option<Duration> + Send + Sync + 'static,
+        now: Instant,
+    ) -> Self {
         Self {
             baselines: BTreeMap::new(),
+            flush_time_of: Box::new(flush_time_of),
             writers: Writers::default(),
             period_began_at: now,
             period_load: Duration::ZERO,
@@ -184,7 +198,8 @@ impl Detector {
                 .chain(small_latency)
                 .min();
             baseline.latency = baseline.latency.min(commit.latency);
-            return baseline.latency;
+            baseline.slowdown = baseline.slowdown.min(commit.latency - baseline.latency);
+            return baseline.latency + baseline.slowdown;
         }
         // The first write to a partition may come during a flood.
         let bounds = self.baselines.values().map(Baseline::raised);
@@ -192,20 +207,28 @@ impl Detector {
         let baseline = Baseline {
             latency,
             least_in_period: small_latency,
+            flush_time: latency,
+            slowdown: Duration::ZERO,
         };
         self.baselines.insert(commit.partition, baseline);
         latency
     }
 
-    /// Raises the baselines only if this process has filled no queue. Otherwise a lasting flood would become the baseline.
+    /// Adopts higher latencies only if this process has filled no queue. Otherwise a lasting flood would become the baseline.
     fn end_period(&mut self, now: Instant) {
         let may_rise = self.period_load <= (now - self.period_began_at) * LIGHT_LOAD_COST;
-        self.baselines.retain(|_, baseline| {
-            let Some(least) = baseline.least_in_period.take() else {
-                return !may_rise;
-            };
+        self.baselines.retain(|partition, baseline| {
+            let least = baseline.least_in_period.take();
             if may_rise {
-                baseline.latency = least.min(baseline.raised());
+                let Some(least) = least else {
+                    return false;
+                };
+                baseline.latency = least.min(baseline.raised() + baseline.slowdown);
+                baseline.flush_time = baseline.latency;
+                baseline.slowdown = Duration::ZERO;
+            }
+            if let Some(flush_time) = (self.flush_time_of)(*partition) {
+                baseline.follow_disks(flush_time);
             }
             true
         });
@@ -216,6 +239,11 @@ impl Detector {
 }
 
 impl Baseline {
+    fn follow_disks(&mut self, flush_time: Duration) {
+        self.flush_time = self.flush_time.min(self.latency).min(flush_time);
+        self.slowdown = flush_time - self.flush_time;
+    }
+
     /// Twice the latency, and never zero.
     fn raised(&self) -> Duration {
         (self.latency * 2).max(Duration::from_millis(1))

@@ -6,6 +6,7 @@ mod clock_monitor;
 mod connectivity;
 mod disk_monitor;
 mod first_members;
+mod flush_times;
 mod full_disk;
 mod join_monitor;
 mod key_use;

@@ -14,6 +14,7 @@ use super::catch_up::{CatchUp, JOINING};
 use super::clock_monitor::monitor_clocks;
 use super::connectivity::maintain_connectivity;
 use super::disk_monitor::monitor_disk;
+use super::flush_times::FlushTimes;
 use super::full_disk::transfer_while_full;
 use super::join_monitor::monitor_joins;
 use super::local_replicas::LocalReplicas;
@@ -103,13 +104,24 @@ impl Node {
         let queues = Arc::clone(&catalogue);
         let owner_of = move |queue| Some(queues.get(queue)?.tenant);
         let background = Arc::new(Background::default());
+        let flush_times = FlushTimes {
+            node: settings.node,
+            raft: parts
+                .replicas
+                .as_ref()
+                .map_or_else(Weak::new, Arc::downgrade),
+            peers: parts.peers.clone(),
+            catalogue: Arc::clone(&catalogue),
+        };
+        let flush_time_of = move |partition| flush_times.of_partition(partition);
+        let delays = Delays::new(Arc::clone(&background), owner_of.clone(), flush_time_of);
         let (router, unread) = Router::new(
             settings.node,
             routes.collect(),
             parts.peers.clone(),
             Arc::clone(&parts.entropy),
             settings.request_budget,
-            Delays::new(Arc::clone(&background), owner_of.clone()),
+            delays,
             settings.limits.counts_per_node,
         );
         let router = Arc::new(router);

@@ -2,6 +2,7 @@
 
 pub(crate) mod claim;
 pub(crate) mod engine;
+mod flush_time;
 pub(crate) mod free_space;
 pub(crate) mod shared;
 pub(crate) mod signal;
@@ -37,6 +38,7 @@ use std::io;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 use tokio::sync::watch;
 
 /// The shared log of a node. Clones are the same log; dropping the last one stops its work.
@@ -116,6 +118,11 @@ impl Log {
     /// Follows the space on the disk: notified when the level changes.
     pub fn watch_space(&self) -> watch::Receiver<DiskSpace> {
         self.engine.shared.space.subscribe()
+    }
+
+    /// How long the disk currently takes for a small flush; `None` until that is measured.
+    pub fn flush_time(&self) -> Option<Duration> {
+        lock(&self.engine.shared.flush_time).estimate()
     }
 
     /// Tells whether the disk completes its calls.

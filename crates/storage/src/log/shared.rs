@@ -9,6 +9,7 @@ use crate::disk::Disk;
 use crate::disk::space::DiskSpace;
 use crate::extent::ExtentFile;
 use crate::integrity::damage::{DamageLedger, Finding};
+use crate::log::flush_time::FlushTime;
 use crate::log::signal::Signal;
 use crate::log::state::{Change, Pending, Queue, State};
 use crate::segment::files::Files;
@@ -32,6 +33,7 @@ pub(crate) struct Shared {
     pub(crate) config: LogConfig,
     pub(crate) work: Work,
     pub(crate) counters: Counters,
+    pub(crate) flush_time: Mutex<FlushTime>,
     pub(crate) damage: DamageLedger,
     /// Whether the volume has the file of `integrity::loss_marker`.
     pub(crate) has_loss_marker: AtomicBool,
@@ -88,6 +90,7 @@ impl Shared {
             config,
             work,
             counters: Counters::default(),
+            flush_time: Mutex::default(),
             damage,
             has_loss_marker: AtomicBool::new(false),
             quarantined_files: Vec::new(),

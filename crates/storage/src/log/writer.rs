@@ -8,7 +8,7 @@
 
 use crate::disk::{DiskFile, is_full};
 use crate::extent::Extent;
-use crate::log::shared::Shared;
+use crate::log::shared::{Shared, lock};
 use crate::log::state::{Active, Change, Pending, State};
 use crate::log::zero_fill::ZeroFill;
 use crate::segment::files::Purpose;
@@ -164,8 +164,11 @@ impl Writer {
             self.marked = false;
             shared.counters.syncs.add(1);
             shared.counters.batches.add(1);
-            let flush_us = begun.elapsed().as_micros() as u64;
-            shared.counters.flush_us.add(flush_us);
+            let elapsed = begun.elapsed();
+            shared.counters.flush_us.add(elapsed.as_micros() as u64);
+            // A simulated flush takes its time before this step.
+            let duration = elapsed + shared.disk().simulated_flush_time();
+            lock(&shared.flush_time).record(batch.len(), duration, begun + elapsed);
             shared.counters.bytes_appended.add(batch.len());
         }
         shared.counters.operations.add(composed.operations);

@@ -13,7 +13,7 @@ fn commit(partition: u32, latency_ms: u64) -> Commit {
 /// A detector that has measured one write of 10 ms, and then writes of 60 ms for ten seconds.
 fn after_slow_writes(interval_ms: usize) -> Detector {
     let start = Instant::now();
-    let mut detector = Detector::new(start);
+    let mut detector = Detector::new(|_| None, start);
     detector.measure(commit(0, 10), start);
     for elapsed_ms in (0..10_000).step_by(interval_ms) {
         detector.measure(commit(0, 60), start + Duration::from_millis(elapsed_ms));
@@ -39,7 +39,11 @@ async fn a_lasting_flood_does_not_become_the_baseline() {
 async fn a_lingering_delete_is_not_late() {
     for is_delete in [true, false] {
         let background = Arc::new(Background::default());
-        let delays = Delays::new(Arc::clone(&background), |_| Some(TenantId::DEFAULT));
+        let delays = Delays::new(
+            Arc::clone(&background),
+            |_| Some(TenantId::DEFAULT),
+            |_| None,
+        );
         delays.observe(commit(0, 1), Instant::now());
         let slower = Commit {
             is_delete,
@@ -49,5 +53,25 @@ async fn a_lingering_delete_is_not_late() {
             delays.observe(slower, Instant::now());
         }
         assert_eq!(background.take_findings().delayed.is_empty(), is_delete);
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn during_a_flood_the_baseline_changes_only_with_the_flush_time() {
+    let mut now = Instant::now();
+    let mut detector = Detector::new(|_| None, now);
+    detector.measure(commit(0, 5), now);
+    for (flush_ms, expected_ms) in [(2, 5), (2, 5), (40, 43), (40, 43), (2, 5)] {
+        detector.flush_time_of = Box::new(move |_| Some(Duration::from_millis(flush_ms)));
+        for _ in 0..200 {
+            now += PERIOD / 200;
+            detector.measure(commit(0, 200), now);
+        }
+        let baseline = detector.update_baseline(commit(0, 200));
+        assert_eq!(
+            baseline.as_millis(),
+            expected_ms,
+            "flushes of {flush_ms} ms"
+        );
     }
 }

@@ -2,18 +2,22 @@
 
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::reachability_server::{Reachability, ReachabilityServer};
+use hikyaku_storage::Log;
 use tonic::{Request, Response, Status};
 
 use crate::transport::identity::Sender;
 use crate::transport::peers::Peers;
 use crate::transport::route::Route;
 
-/// Reports which nodes this one can connect to.
-pub struct ProbeService(Peers);
+/// Reports which nodes this one can connect to, and how fast its disk is.
+pub struct ProbeService {
+    peers: Peers,
+    log: Log,
+}
 
 impl ProbeService {
-    pub fn server(peers: Peers) -> ReachabilityServer<Self> {
-        ReachabilityServer::new(Self(peers))
+    pub fn server(peers: Peers, log: Log) -> ReachabilityServer<Self> {
+        ReachabilityServer::new(Self { peers, log })
     }
 }
 
@@ -23,7 +27,7 @@ impl Reachability for ProbeService {
         &self,
         request: Request<wire::ProbeRequest>,
     ) -> Result<Response<wire::ProbeResponse>, Status> {
-        let peers = &self.0;
+        let peers = &self.peers;
         let sender = request.extensions().get::<Sender>();
         let sender =
             sender.ok_or_else(|| Status::internal("the request headers were not validated"))?;
@@ -42,6 +46,7 @@ impl Reachability for ProbeService {
             response.wants_reverse = state.unreachable || response.uses_reverse;
         }
         response.relays_to = peers.nodes_where(|peer| peer.state().last_hop().is_some());
+        response.flush_us = self.log.flush_time().map(|time| time.as_micros() as u64);
         Ok(Response::new(response))
     }
 }
