@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hikyaku_cluster::Node;
+use hikyaku_cluster::{LaneCopies, Node};
 use hikyaku_delivery::Delivery;
 use hikyaku_delivery::FIRING_STATUS;
 use hikyaku_events::rule::Rule;
@@ -19,7 +19,7 @@ use tokio::time::sleep;
 
 use crate::signers::{ALICE, BOB, Signer};
 use crate::tenant_isolation::arn_of;
-use crate::topics::fixture::{Fixture, tenant};
+use crate::topics::fixture::{Fixture, open_to_all, tenant};
 
 const QUEUE: &str = "ticks";
 const MINUTE_MS: u64 = 60_000;
@@ -460,4 +460,37 @@ async fn a_queue_that_deduplicates_honours_the_id_of_a_tick() {
         group.sleep_until(tick_ms + MINUTE_MS + 2_000).await;
         assert_eq!(group.drain().await.len(), expected);
     }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn copies_through_another_tenants_topic_delay_only_the_ticks_for_that_tenant() {
+    const TICKS: usize = 8;
+    let fixture = Fixture::start().await;
+    let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
+    let members = json!({ "Name": "inbound", "Attributes": open_to_all("sns:Publish") });
+    let topic = fixture.sns(BOB, "CreateTopic", members).await["TopicArn"].take();
+    let topic = topic.as_str().unwrap();
+    let subscriber = fixture.queue(BOB, "subscriber", topic).await;
+    fixture.subscribe(BOB, topic, &subscriber).await;
+    let tick_ms = group.in_seconds(4);
+    let mut for_bob = group.once(tick_ms);
+    for_bob.target.arn = topic.to_owned();
+    for number in 0..TICKS {
+        group.put(&format!("bob-{number}"), &for_bob).await;
+    }
+    group.put_many(TICKS, &group.once(tick_ms + 2_000)).await;
+
+    group.sleep_until(tick_ms - 100).await;
+    // These copies take 8 s.
+    let copies = LaneCopies {
+        owner: tenant(BOB),
+        count: 80_000,
+    };
+    group.node.pace_copies(tenant(ALICE), &[copies]).unwrap();
+
+    group.sleep_until(tick_ms + 3_500).await;
+    assert_eq!(group.drain().await.len(), TICKS);
+    assert!(fixture.drain(BOB, "subscriber").await.is_empty());
+    group.sleep_until(tick_ms + 12_000).await;
+    assert_eq!(fixture.drain(BOB, "subscriber").await.len(), TICKS);
 }
