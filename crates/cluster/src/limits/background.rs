@@ -271,6 +271,14 @@ impl Background {
         Ok(delay)
     }
 
+    /// How long the sender's next copies through a topic of `owner` would have to wait. It charges nothing.
+    pub fn delay_of_copies(&self, sender: TenantId, owner: TenantId) -> Duration {
+        if !self.is_contended(sender) {
+            return Duration::ZERO;
+        }
+        self.state().copy_lanes.delay(sender, owner, Instant::now())
+    }
+
     /// The current use of turns.
     pub fn load(&self) -> BackgroundLoad {
         let (waiting, waited) = self.queue.waits();

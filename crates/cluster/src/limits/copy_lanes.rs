@@ -58,6 +58,16 @@ struct Lane {
 }
 
 impl CopyLanes {
+    /// How long a call would wait that adds copies to the sender's lane for `owner`.
+    pub fn delay(&mut self, sender: TenantId, owner: TenantId, now: Instant) -> Duration {
+        let Some(sender) = self.senders.get_mut(&sender) else {
+            return Duration::ZERO;
+        };
+        sender.repay(now);
+        let debt = sender.lane_of(owner).debt;
+        sender.time_to_repay(debt).saturating_sub(COPIES_BURST)
+    }
+
     /// Adds copies to their lanes, and returns how long their call has to wait. A failure charges no lane.
     pub fn charge(&mut self, charge: Charge<'_>, now: Instant) -> Result<Duration, NoTurn> {
         if !self.senders.contains_key(&charge.sender) {

@@ -34,13 +34,22 @@ const BARRIER_LIMIT: Duration = Duration::from_secs(10);
 const POSTPONEMENT_MIN_MS: u64 = 1_000;
 const POSTPONEMENT_MAX_MS: u64 = 60_000;
 
+/// A tick is postponed if its copies through another tenant's topic would wait longer than this.
+const COPY_DELAY_MAX: Duration = Duration::from_millis(POSTPONEMENT_MIN_MS);
+
+/// No tick is postponed for its copies beyond this lateness, in ms. Events could otherwise keep the tick waiting until it
+/// expires, which is after 60 s at the earliest.
+const OVERDUE_MS: u64 = 50_000;
+
 /// The first ticks of a page; never empty.
 #[derive(Default)]
 pub(super) struct Batch<'a> {
     /// Each tick with the room for its copies.
     pub command: Command<Option<Allowances<'a>>>,
-    /// What the relay will deliver, for pacing.
+    /// The copies whose pace delays the next batch.
     pub copies: Vec<LaneCopies>,
+    /// The copies whose pace only postpones later ticks for the topics of the same tenant.
+    pub foreign_copies: Vec<LaneCopies>,
     /// Why a tick is postponed, if one is.
     pub postponement: Option<String>,
     /// For each tick that takes the place of skipped ones: its position, its timer, and their number.
@@ -89,18 +98,28 @@ impl<'a> Batch<'a> {
             let timer = &stored.timer;
             let due = timer.next.expect("a due timer has a tick");
             let (tick_ms, mut skipped) = (due.at_ms, 0);
+            let mut is_overdue = false;
+            let mut copy_delay_ms = None;
             let resolved = match DueTick::of(node, source, stored, due, page.now_ms) {
                 Ok(tick) => {
                     if let Some(fires) = tick.fires {
                         skipped = fires.skipped;
                         batch.cost += fires.steps() / STEPS_PER_COST;
                     }
+                    is_overdue = tick.late_ms >= OVERDUE_MS;
+                    let delay_max = (!is_overdue).then_some(COPY_DELAY_MAX);
+                    resolver.routing = resolver.routing.with_copy_delay_max(delay_max);
                     let resolving = pin!(resolver.resolve(&tick));
                     let routed = charge_for_policies(resolving, |cost| batch.cost += cost).await;
                     match routed {
                         Ok(Some(routed)) => Ok((routed, tick.then)),
                         // A postponement would outlast the outage.
                         Ok(None) => return batch.unless_empty(Stall::Metadata),
+                        Err(error @ RoutingError::Paced(delay)) => {
+                            let remaining_ms = OVERDUE_MS.saturating_sub(tick.late_ms);
+                            copy_delay_ms = Some(remaining_ms.min(delay.as_millis() as u64));
+                            Err(error.to_string())
+                        }
                         Err(error) => Err(error.to_string()),
                     }
                 }
@@ -122,7 +141,8 @@ impl<'a> Batch<'a> {
             let (mut routed, then, allowances) = admitted.unwrap_or_else(|reason| {
                 batch.postponement = Some(format!("{}: {reason}", timer.key));
                 let late_ms = page.now_ms.saturating_sub(tick_ms);
-                let due_ms = page.now_ms + late_ms.clamp(POSTPONEMENT_MIN_MS, POSTPONEMENT_MAX_MS);
+                let wait_ms = copy_delay_ms.unwrap_or(late_ms);
+                let due_ms = page.now_ms + wait_ms.clamp(POSTPONEMENT_MIN_MS, POSTPONEMENT_MAX_MS);
                 let due_ms = due_ms.max(tick_ms);
                 (Routed::default(), AfterTick::Postpone { due_ms }, None)
             });
@@ -137,7 +157,13 @@ impl<'a> Batch<'a> {
                 tick_ms,
                 then,
             });
-            batch.copies.extend(routed.copies_of_tick(source.tenant));
+            for copies in routed.copies_of_tick(source.tenant) {
+                if is_overdue || copies.owner == source.tenant {
+                    batch.copies.push(copies);
+                } else {
+                    batch.foreign_copies.push(copies);
+                }
+            }
             batch.command.push(allowances, routed);
             if batch.cost + routing_cost.load(Ordering::Relaxed) >= COST_MAX {
                 break;

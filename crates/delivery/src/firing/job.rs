@@ -152,6 +152,9 @@ impl TickJob {
         let mut errors = results.into_iter().filter_map(Result::err);
         let full = errors.find(|error| matches!(error, EmitError::BacklogFull(_)));
         let pause = node.pace_copies(source.tenant, &batch.copies);
+        let pause = node
+            .pace_copies(source.tenant, &batch.foreign_copies)
+            .and(pause);
         let reason = batch
             .postponement
             .or_else(|| full.map(|error| error.to_string()));

@@ -21,7 +21,7 @@ pub(super) struct DueTick<'a> {
     /// `None` if nothing is sent.
     pub fires: Option<CatchUp>,
     /// How late it is, beyond its flexible window.
-    late_ms: u64,
+    pub late_ms: u64,
     /// `None` for a rule.
     schedule: Option<Schedule>,
     pub then: AfterTick,

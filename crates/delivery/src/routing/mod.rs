@@ -19,6 +19,7 @@ pub mod statistics;
 mod topic;
 
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use hikyaku_cluster::{Node, Turn, draw_uuids};
 use hikyaku_metadata::QueueRecord;
@@ -38,6 +39,7 @@ pub struct Routing<'a> {
     source: &'a QueueRecord,
     turn: Option<&'a Turn>,
     cost: Option<&'a AtomicUsize>,
+    copy_delay_max: Option<Duration>,
 }
 
 /// What the copies of an event take from the request that sent it, or that wrote its schedule.
@@ -71,6 +73,9 @@ pub enum RoutingError {
     /// A later attempt can succeed.
     #[error("the tenant's share of limits.bodies_bytes is in use")]
     NoMemory,
+    /// An attempt after this time can succeed. See [`Routing::with_copy_delay_max`].
+    #[error("the copies through another tenant's topic exceed their rate")]
+    Paced(Duration),
 }
 
 impl<'a> Routing<'a> {
@@ -82,6 +87,7 @@ impl<'a> Routing<'a> {
             source,
             turn: None,
             cost: None,
+            copy_delay_max: None,
         }
     }
 
@@ -97,6 +103,14 @@ impl<'a> Routing<'a> {
     pub fn counting_cost(self, cost: &'a AtomicUsize) -> Self {
         Self {
             cost: Some(cost),
+            ..self
+        }
+    }
+
+    /// Makes the routing fail early if copies through another tenant's topic would have to wait longer than this.
+    pub fn with_copy_delay_max(self, copy_delay_max: Option<Duration>) -> Self {
+        Self {
+            copy_delay_max,
             ..self
         }
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use crate::costs::ROUTE_BYTES;
 use crate::records::skips_full_subscribers;
 use crate::{BodyCharge, NoMemory};
+use hikyaku_metadata::TenantId;
 use hikyaku_queue::Overflow;
 use hikyaku_queue::{EmitRoute, QueueId};
 use hikyaku_sns::message::Message;
@@ -40,6 +41,7 @@ impl Resolution<'_> {
         };
         let message = Message::check(&given, facts_of(&topic))
             .map_err(|error| Fault::rejected(&error.message))?;
+        self.check_pace(topic.tenant)?;
         let plan = self
             .topic_plan(topic.descriptor.id)
             .await
@@ -98,6 +100,20 @@ impl Resolution<'_> {
                 }));
         }
         Ok(())
+    }
+
+    fn check_pace(&self, owner: TenantId) -> Result<(), RoutingError> {
+        let sender = self.routing.source.tenant;
+        let Some(delay_max) = self.routing.copy_delay_max.filter(|_| owner != sender) else {
+            return Ok(());
+        };
+        let background = self.routing.node.background();
+        let delay = background.delay_of_copies(sender, owner);
+        if delay <= delay_max {
+            return Ok(());
+        }
+        background.note_limited(sender);
+        Err(RoutingError::Paced(delay))
     }
 
     async fn topic_plan(&self, topic: QueueId) -> Option<Arc<Plan>> {

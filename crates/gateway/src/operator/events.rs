@@ -66,7 +66,9 @@ pub(super) async fn test(request: TestEvent, call: &Call<'_>) -> Result<TestedEv
     };
     let previews = Routing::new(call.delivery, &bus).preview(&json).await;
     let previews = previews.map_err(|error| match error {
-        RoutingError::Unavailable | RoutingError::NoMemory => SqsError::service_unavailable(),
+        RoutingError::Unavailable | RoutingError::NoMemory | RoutingError::Paced(_) => {
+            SqsError::service_unavailable()
+        }
         RoutingError::Unreadable => unreadable(),
         RoutingError::TooLarge | RoutingError::TooExpensive => invalid(error.to_string()),
     })?;

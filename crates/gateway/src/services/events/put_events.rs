@@ -332,7 +332,9 @@ impl From<RoutingError> for Rejection {
     fn from(error: RoutingError) -> Self {
         match error {
             RoutingError::Unavailable => Self::Request(unavailable()),
-            RoutingError::NoMemory => Self::Request(AwsError::throttled().into()),
+            RoutingError::NoMemory | RoutingError::Paced(_) => {
+                Self::Request(AwsError::throttled().into())
+            }
             RoutingError::Unreadable => Self::Request(unreadable()),
             RoutingError::TooLarge | RoutingError::TooExpensive => Self::entry(
                 "InvalidArgument",
