@@ -16,6 +16,7 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout};
 
 use crate::jobs::{Job, JobLimits, Jobs, Step};
+use crate::limits::background::Background;
 use crate::metadata::cluster_view::ClusterView;
 use choice::{Choice, Rounds};
 use handover::{HandoverError, Partitions};
@@ -69,6 +70,17 @@ pub async fn supervise_turns(view: Arc<ClusterView>) {
                 .map(|(job, number)| (number, job)),
         );
     }
+}
+
+/// How many turns must pass after a preemption in a queue with so many partitions. A cost above 1 grows the tenant's share.
+fn preemption_cost(background: &Background, tenant: TenantId, partitions: usize) -> u32 {
+    let cost = background
+        .share(tenant)
+        .map_or(1, |share| (partitions as f64 / 2.0 / share) as u32);
+    if cost > 1 {
+        background.note_limited(tenant);
+    }
+    cost.max(1)
 }
 
 impl Job for TurnJob {
@@ -142,10 +154,11 @@ impl Job for TurnJob {
                         {
                             let reserved = self.preemption.take().map(|(at, _)| at);
                             let at = reserved.unwrap_or_else(|| {
-                                let cost = match self.view.background.is_contended(record.tenant) {
-                                    true => statuses.len() as u32 / 2,
-                                    false => 1,
-                                };
+                                let cost = preemption_cost(
+                                    &self.view.background,
+                                    record.tenant,
+                                    statuses.len(),
+                                );
                                 self.view
                                     .turn_requests
                                     .reserve_preemption(record.tenant, cost)
@@ -179,5 +192,22 @@ impl Job for TurnJob {
 
     async fn report(&self, error: String) {
         tracing::warn!(queue = ?self.queue, error, "failed to pass the delivery turn of a queue with limits; retrying");
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn preemptions_regain_their_rate_while_no_other_tenant_is_delayed() {
+        let background = Background::default();
+        let mut costs = Vec::new();
+        for _ in 0..20 {
+            background.inform([TenantId::SYSTEM]);
+            costs.push(preemption_cost(&background, TenantId::DEFAULT, 32));
+            tokio::time::advance(Duration::from_secs(1)).await;
+        }
+        assert_eq!([costs[0], costs[19]], [16, 1], "{costs:?}");
     }
 }
