@@ -43,4 +43,5 @@ mod tenant_limits;
 mod three_nodes;
 mod time;
 mod two_voters;
+mod undone_receives;
 mod waiting_polls;

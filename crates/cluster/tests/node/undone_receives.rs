@@ -1,0 +1,69 @@
+//! Receives that reach no consumer, at a leader that is overloaded or whose disk hangs.
+
+use std::future::pending;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures_util::future::join;
+use hikyaku_metadata::Attributes;
+use hikyaku_queue::{Feature, QueueOptions};
+use hikyaku_storage::{Hang, SimDisk};
+use hikyaku_test_node::NodeBuilder;
+use hikyaku_test_support::wait::until;
+use tokio::time::sleep;
+
+use super::support::{
+    Expect, bodies, message, queue, queue_with, send, start, start_ready, up_to, waiting,
+};
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn more_receives_are_undone_than_the_leader_accepts_at_once() {
+    const MESSAGES: u8 = 24;
+    let mut builder = NodeBuilder::standalone(&Arc::new(SimDisk::new(1)));
+    builder.settings.limits.calls = 8;
+    let node = start_ready(builder).await;
+    let jobs = queue(&node, "jobs", false).await;
+    let mut responses = Vec::new();
+    for number in 0..MESSAGES {
+        send(&node, &jobs, vec![message(number)]).await;
+        let response = node
+            .receive_until(&jobs, up_to(1), pending())
+            .await
+            .expect("received");
+        assert_eq!(bodies(&response.messages), [number]);
+        responses.push(response);
+    }
+
+    drop(responses);
+    sleep(Duration::from_secs(2)).await;
+
+    for number in 0..MESSAGES {
+        let received = node.received(&jobs, up_to(1)).await;
+        assert_eq!(received.len(), 1, "only {number} messages have returned");
+        assert_eq!(received[0].receive_count, 1);
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_receive_that_meets_a_hung_disk_gets_its_token_back() {
+    let disk = Arc::new(SimDisk::new(1));
+    let node = start(&disk).await;
+    let is_finalized = || node.catalogue().formats().supports(Feature::UndoReceive);
+    until("the cluster is finalized", is_finalized).await;
+    let mut attributes = Attributes::default();
+    attributes
+        .tagged
+        .set(QueueOptions::RATE, Some("1/3600".into()));
+    let jobs = queue_with(&node, "jobs", false, attributes).await;
+    send(&node, &jobs, vec![message(1)]).await;
+
+    disk.set_hang(Some(Hang::Flushes));
+    let recovery = async {
+        sleep(Duration::from_secs(6)).await;
+        disk.set_hang(None);
+    };
+    let (received, ()) = join(node.received(&jobs, waiting(10)), recovery).await;
+
+    assert_eq!(bodies(&received), [1]);
+    assert_eq!(received[0].receive_count, 1);
+}
