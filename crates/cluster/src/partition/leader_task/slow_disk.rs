@@ -8,7 +8,7 @@
 
 use std::collections::BTreeSet;
 
-use hikyaku_queue::{Operation, QueueId};
+use hikyaku_queue::{Command, Operation, QueueId};
 
 use super::LeaderTask;
 use crate::partition::call::{Call, SubmitError, own_call};
@@ -85,16 +85,30 @@ impl LeaderTask {
         for call in calls.filter(|call| is_receive(call)) {
             if let Some(answer) = call.answer.take() {
                 drop(answer.send(Err(RETRACTED)));
-                retracted.push((call.command.queue, call.command.request_id));
+                retracted.push(call.command.clone());
             }
         }
-        for (queue, receive) in retracted {
-            let deliveries = Vec::new();
-            let operation = Operation::ReturnUnread {
+        for receive in retracted {
+            let operation = self.retraction_of(&receive);
+            self.enqueue(own_call(self.own_command(receive.queue, operation)));
+        }
+    }
+
+    /// An undo takes back all attempts of a receive. If an attempt has been applied, a consumer may have its messages.
+    /// A plain return leaves those messages in flight.
+    fn retraction_of(&self, command: &Command) -> Operation {
+        let receive = command.request_id;
+        let deliveries = Vec::new();
+        if self
+            .group
+            .with_machine(|machine| machine.0.has_answer(receive))
+        {
+            Operation::ReturnUnread {
                 receive,
                 deliveries,
-            };
-            self.enqueue(own_call(self.own_command(queue, operation)));
+            }
+        } else {
+            Operation::undo(command.operation.required_level(), receive, deliveries)
         }
     }
 }
