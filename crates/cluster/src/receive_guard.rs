@@ -3,10 +3,15 @@
 //! A guard that is dropped without confirmation queues a return, which `router/return_unread.rs` takes to the current leader.
 
 use std::cell::RefCell;
+use std::fmt::Display;
+use std::sync::Arc;
 
+use hikyaku_metadata::TenantId;
 use hikyaku_queue::{FormatLevel, Name, PartitionId, QueueId, RequestId};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
+
+use crate::limits::log_limit::LogLimit;
 
 /// Receives that may wait to be returned: all polls of a process can lose their connections at once. The messages of
 /// further ones come back after their visibility timeout.
@@ -36,7 +41,13 @@ pub(crate) struct UnreadReceive {
 
 /// The sending end of the queue of returns.
 #[derive(Clone, Debug)]
-pub(crate) struct UnreadReceives(mpsc::Sender<UnreadReceive>);
+pub(crate) struct UnreadReceives(Arc<Shared>);
+
+#[derive(Debug)]
+struct Shared {
+    sender: mpsc::Sender<UnreadReceive>,
+    log_limit: LogLimit,
+}
 
 tokio::task_local! {
     /// The unread receives of one client's request. They are noted when futures are dropped, which return nothing.
@@ -73,13 +84,27 @@ impl UnreadReceives {
     /// Both ends.
     pub fn new() -> (Self, mpsc::Receiver<UnreadReceive>) {
         let (sender, receiver) = mpsc::channel(UNREAD_RECEIVES_MAX);
-        (Self(sender), receiver)
+        let log_limit = LogLimit::default();
+        (Self(Arc::new(Shared { sender, log_limit })), receiver)
     }
 
     /// Queues a return. Never waits.
     pub fn add(&self, unread: UnreadReceive) {
-        if let Err(error) = self.0.try_send(unread) {
-            tracing::debug!(%error, "failed to requeue undelivered messages");
+        match self.0.sender.try_reserve() {
+            Ok(permit) => permit.send(unread),
+            Err(error) => self.warn_of_failure(&unread, &error),
+        }
+    }
+
+    /// Logs a return that was given up. All tenants share one limit, because an outage fails the returns of all of them.
+    pub fn warn_of_failure(&self, unread: &UnreadReceive, error: &dyn Display) {
+        if self.0.log_limit.allows(TenantId::NONE) {
+            tracing::warn!(
+                partition = unread.partition.0,
+                queue = unread.queue.0,
+                %error,
+                "failed to undo a receive; any messages that it took may count as received"
+            );
         }
     }
 

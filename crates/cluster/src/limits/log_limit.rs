@@ -12,7 +12,7 @@ const LINES_MAX: u32 = 20;
 const PERIOD: Duration = Duration::from_secs(60);
 
 /// The start of the period, and the lines of each tenant since.
-#[derive(Default)]
+#[derive(Debug, Default)]
 pub struct LogLimit(Mutex<(Option<Instant>, BTreeMap<TenantId, u32>)>);
 
 impl LogLimit {

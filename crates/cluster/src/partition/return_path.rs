@@ -1,6 +1,7 @@
 //! Returns unread deliveries to the leader's task that handed them out.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hikyaku_queue::{Command, Delivery, Name, Operation, QueueId, RequestId, VisibilityChange};
 use tokio::sync::mpsc;
@@ -12,7 +13,7 @@ use crate::clock::LogClock;
 use crate::metadata::cluster_view::ClusterView;
 use crate::receive_guard::UnreadReceive;
 
-/// How long a return may be under way, in log time.
+/// How long a return may be under way.
 const RETURN_BUDGET_MS: u64 = 20_000;
 
 /// Sends a return into the task's channel.
@@ -29,7 +30,9 @@ impl ReturnPath for ToLeader {
             return;
         };
         let operation = Operation::undo(self.view.catalogue.formats(), receive, names(deliveries));
-        self.send(first.receipt.queue, operation);
+        if !self.send(first.receipt.queue, operation) {
+            self.return_through_router(receive, deliveries);
+        }
     }
 
     fn return_through_router(&self, receive: RequestId, deliveries: &[Delivery]) {
@@ -42,21 +45,24 @@ impl ReturnPath for ToLeader {
             receive,
             deliveries: names(deliveries),
             level: self.view.catalogue.formats(),
-            returnable_until: Instant::now(),
+            returnable_until: Instant::now() + Duration::from_millis(RETURN_BUDGET_MS),
         });
     }
 
     fn hide(&self, changes: Vec<VisibilityChange>) {
-        if let Some(queue) = changes.first().map(|change| change.handle.queue) {
-            self.send(queue, Operation::ChangeVisibility { changes });
+        if let Some(queue) = changes.first().map(|change| change.handle.queue)
+            && !self.send(queue, Operation::ChangeVisibility { changes })
+        {
+            tracing::debug!(queue = queue.0, "failed to hide unreadable messages");
         }
     }
 }
 
 impl ToLeader {
-    fn send(&self, queue: QueueId, operation: Operation) {
+    /// Returns whether the channel has accepted the command.
+    fn send(&self, queue: QueueId, operation: Operation) -> bool {
         let (Some(now_ms), Some(calls)) = (self.clock.now_ms(), self.calls.upgrade()) else {
-            return;
+            return false;
         };
         let command = Command {
             request_id: RequestId(self.view.entropy.draw_u128()),
@@ -65,9 +71,7 @@ impl ToLeader {
             descriptor_version: 0,
             operation,
         };
-        if calls.try_send(own_call(command)).is_err() {
-            tracing::debug!("failed to requeue undelivered messages");
-        }
+        calls.try_send(own_call(command)).is_ok()
     }
 }
 

@@ -14,8 +14,8 @@ use hikyaku_queue::{Operation, PartitionId};
 use tokio::sync::{Mutex, mpsc, watch};
 use tokio::time::Instant;
 
-use super::{Request, Router};
-use crate::receive_guard::{UNREAD_RECEIVES_MAX, UnreadReceive};
+use super::{BACKOFF, CallError, Request, Router};
+use crate::receive_guard::{UNREAD_RECEIVES_MAX, UnreadReceive, UnreadReceives};
 
 /// Returns under way at once for each partition, so that an unreachable leader delays no other partition.
 const RETURNS_AT_ONCE: usize = 64;
@@ -25,8 +25,8 @@ const RETURNS_AT_ONCE: usize = 64;
 const LAST_RETURNS_LIMIT: Duration = Duration::from_secs(2);
 
 /// Decides when each return starts.
-#[derive(Default)]
 struct Backlog {
+    returns: UnreadReceives,
     partitions: BTreeMap<PartitionId, PartitionBacklog>,
     /// The number of waiting returns of all partitions.
     waiting: usize,
@@ -39,6 +39,14 @@ struct PartitionBacklog {
 }
 
 impl Backlog {
+    fn new(returns: UnreadReceives) -> Self {
+        Self {
+            returns,
+            partitions: BTreeMap::new(),
+            waiting: 0,
+        }
+    }
+
     /// Yields the return if it may start now. A full backlog drops the oldest return of the partition that has the most.
     fn admit(&mut self, receive: UnreadReceive) -> Option<UnreadReceive> {
         let backlog = self.partitions.entry(receive.partition).or_default();
@@ -54,8 +62,9 @@ impl Backlog {
                 .partitions
                 .values_mut()
                 .max_by_key(|backlog| backlog.waiting.len())?;
-            let unread = longest.waiting.pop_front();
-            tracing::debug!(?unread, "failed to requeue undelivered messages");
+            let unread = longest.waiting.pop_front()?;
+            self.returns
+                .warn_of_failure(&unread, &"too many receives wait to be undone");
         }
         None
     }
@@ -82,11 +91,11 @@ pub(crate) async fn return_unread(
 ) {
     let mut unread = unread.lock().await;
     let mut under_way = FuturesUnordered::new();
-    let mut backlog = Backlog::default();
+    let mut backlog = Backlog::new(router.unread.clone());
     let router = &*router;
     let start = move |receive: UnreadReceive| {
         let partition = receive.partition;
-        return_one(router, receive).map(move |_| partition)
+        return_or_warn(router, receive).map(move |()| partition)
     };
     loop {
         // Losing a branch loses nothing: both streams keep what was not taken.
@@ -117,13 +126,38 @@ pub(crate) async fn return_unread(
 
 /// Whether the partition has confirmed the return while it could still take the messages back. It may be repeated.
 pub(crate) async fn return_one(router: &Router, unread: UnreadReceive) -> bool {
+    request_return(router, &unread).await.is_ok() && Instant::now() < unread.returnable_until
+}
+
+async fn return_or_warn(router: &Router, unread: UnreadReceive) {
+    match request_return(router, &unread).await {
+        Ok(()) if Instant::now() >= unread.returnable_until => {
+            router
+                .unread
+                .warn_of_failure(&unread, &"the receive has expired");
+        }
+        Ok(()) | Err(CallError::QueueGone) => {}
+        Err(error) => router.unread.warn_of_failure(&unread, &error),
+    }
+}
+
+/// Retries for as long as the partition can take the messages back, because no client repeats a rejected return.
+async fn request_return(router: &Router, unread: &UnreadReceive) -> Result<(), CallError> {
     let operation = Operation::undo(unread.level, unread.receive, unread.deliveries.clone());
     let request = Request::new(unread.partition, unread.queue, operation);
-    let returned = router.call(&request).await;
-    if let Err(error) = &returned {
-        tracing::debug!(?unread, %error, "failed to requeue undelivered messages");
+    let mut backoff = BACKOFF;
+    loop {
+        let result = router.call(&request).await.map(drop);
+        let is_transient = matches!(
+            result,
+            Err(CallError::Overloaded | CallError::Unavailable { .. })
+        );
+        let retry_at = Instant::now() + backoff.next_pause();
+        if !is_transient || retry_at >= unread.returnable_until {
+            return result;
+        }
+        tokio::time::sleep_until(retry_at).await;
     }
-    returned.is_ok() && Instant::now() < unread.returnable_until
 }
 
 #[cfg(test)]
@@ -147,7 +181,7 @@ mod tests {
     fn an_unreachable_leader_delays_no_return_of_another_partition() {
         let unreachable = PartitionId(1);
         let healthy = PartitionId(2);
-        let mut backlog = Backlog::default();
+        let mut backlog = Backlog::new(UnreadReceives::new().0);
         for (partition, excess) in [(unreachable, UNREAD_RECEIVES_MAX), (healthy, 1)] {
             let started =
                 (0..RETURNS_AT_ONCE + excess).filter_map(|_| backlog.admit(unread(partition)));
