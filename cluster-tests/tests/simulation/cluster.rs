@@ -397,7 +397,7 @@ impl<'a> Run<'a> {
         );
         let disk = leader.disk();
         if let Some(polls) = &self.site.router_polls {
-            polls.begin_disruption();
+            polls.path().begin_fault(leader.number());
         }
         disk.set_hang(Some(Hang::Reads));
         let until = sim.elapsed() + LEADER_HANG;

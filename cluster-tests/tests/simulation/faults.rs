@@ -109,6 +109,11 @@ impl Fault {
         )
     }
 
+    /// Whether it happens to all machines, whichever server was drawn.
+    pub fn affects_all(self) -> bool {
+        matches!(self, Self::Sleep | Self::MajorityDamage | Self::BootClocks)
+    }
+
     /// All such faults of a run happen to the same server.
     fn harms_volume(self) -> bool {
         matches!(

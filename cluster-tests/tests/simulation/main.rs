@@ -49,6 +49,7 @@ mod ports;
 mod queue_owners;
 mod queues;
 mod rare_paths;
+mod receive_path;
 mod replicas;
 mod retry;
 mod router_polls;

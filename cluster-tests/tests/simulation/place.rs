@@ -194,7 +194,7 @@ impl Place {
         let machine = Arc::clone(&self.machines[server]);
         let disk = machine.disk();
         println!("fault {now:?} {server} {change:?}");
-        self.note_disruption(sim, change);
+        self.note_disruption(sim, server, change);
         if let Change::Begins(fault) = change {
             self.recorded_faults.insert(fault);
         }
@@ -333,18 +333,28 @@ impl Place {
     }
 
     /// Tells the router's consumers about a change that may keep a cancelled receive from returning its message.
-    fn note_disruption(&self, sim: &Sim<'_>, change: Change) {
+    fn note_disruption(&self, sim: &Sim<'_>, server: &str, change: Change) {
         let Some(polls) = &self.site.router_polls else {
             return;
         };
-        match change {
-            Change::Begins(fault) if fault.cuts_off() => polls.begin_disruption(),
-            Change::Ends(fault) if fault.cuts_off() => polls.end_disruption(sim.elapsed()),
-            Change::Killed
-            | Change::Begins(Fault::Sleep | Fault::Restart | Fault::BitRot | Fault::WallClock) => {
-                polls.note_disruption(sim.elapsed())
+        let machine = match change {
+            // The router is on every path.
+            Change::Begins(fault) | Change::Ends(fault) if fault.affects_all() => {
+                self.site.topology.router()
             }
-            Change::Started | Change::Begins(_) | Change::Ends(_) => {}
+            _ => self.machines[server].number(),
+        };
+        let mut path = polls.path();
+        match change {
+            Change::Begins(fault) if fault.cuts_off() => path.begin_fault(machine),
+            Change::Ends(fault) if fault.cuts_off() => path.end_fault(machine, sim.elapsed()),
+            Change::Begins(Fault::BitRot) => path.note_corruption(machine, sim.elapsed()),
+            Change::Killed
+            | Change::Started
+            | Change::Begins(Fault::Sleep | Fault::Restart | Fault::WallClock) => {
+                path.note_fault(machine, sim.elapsed());
+            }
+            Change::Begins(_) | Change::Ends(_) => {}
         }
     }
 
@@ -453,7 +463,7 @@ impl Place {
             };
             println!("fault {now:?} {server} ended: {aborted:?} {ended:?} {crash:?}");
             sim.crash(server);
-            self.note_disruption(sim, Change::Killed);
+            self.note_disruption(sim, server, Change::Killed);
             self.killed(server, crash, now);
             if ended != Some(Ended::Left) {
                 faults.start_again(server, sim.elapsed() + AWAY);

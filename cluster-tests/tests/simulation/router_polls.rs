@@ -5,17 +5,18 @@
 //! inside the router, so they know.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::atomic::{AtomicU32, AtomicU64};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::future::{join, join_all};
-use hikyaku_cluster::{Node, Outgoing, ReceiveRequest};
-use hikyaku_metadata::{FormatLevel, QueueRecord};
-use hikyaku_queue::{MessageId, MessageOptions};
+use hikyaku_cluster::{Node, Outgoing, ReceiveRequest, Received};
+use hikyaku_metadata::{Feature, GroupKey, QueueRecord};
+use hikyaku_queue::{MessageId, MessageOptions, PartitionId};
 use tokio::time::{sleep, timeout};
 
+use super::receive_path::ReceivePath;
 use super::tenants::{self, Load, Queue, TENANT_A, TENANT_B, Tenants};
 
 const CANCELLED_QUEUE: Queue<'static> = (TENANT_A, "cancelled");
@@ -24,40 +25,43 @@ const IDLE_QUEUE: Queue<'static> = (TENANT_B, "idle");
 const IDLE_POLLS: usize = 8;
 const IDLE_WAIT: Duration = Duration::from_secs(20);
 
-/// Between two messages, and between two attempts to receive one.
+/// Between two messages, and between a cancelled receive and the next receive.
 const PAUSE: Duration = Duration::from_millis(400);
 
 /// A receive is cancelled within this time, which covers the usual path of a message from its send to its response.
 const CANCEL_WITHIN_MS: u64 = 41;
 
-/// A slower call shows that the router is cut off from the leader, or the leader from its majority.
+/// A slower call is cancelled. A slower send shows that the partition has stalled.
 const CALL_LIMIT: Duration = Duration::from_millis(500);
 
-/// How long a disruption may affect later receives. A cancelled receive lives for its wait and the request budget.
-const AFTERMATH_MS: u64 = 6_000;
-
-/// The workload, and the disruptions that may keep a cancelled receive from returning its message.
+/// The workload, and the faults that may keep a cancelled receive from returning its message.
 #[derive(Default)]
 pub struct RouterPolls {
-    lasting_disruptions: AtomicU32,
-    disrupted_until_ms: AtomicU64,
+    path: Mutex<ReceivePath>,
     checked: AtomicU32,
 }
 
+/// The only producer and consumer of [`CANCELLED_QUEUE`].
+struct CancellingClient<'a> {
+    polls: &'a RouterPolls,
+    router: &'a Node,
+    queue: &'a QueueRecord,
+    /// By body.
+    undelivered: BTreeMap<Vec<u8>, SentMessage>,
+}
+
+#[derive(Debug)]
+struct SentMessage {
+    began: Duration,
+    /// Earlier format levels cannot undo a receive that was retried at a new leader.
+    can_undo: bool,
+    is_acknowledged: bool,
+    is_receive_cancelled: bool,
+}
+
 impl RouterPolls {
-    /// Records a crash, or another event that may interrupt a receive.
-    pub fn note_disruption(&self, now: Duration) {
-        self.disrupted_until_ms
-            .fetch_max(now.as_millis() as u64 + AFTERMATH_MS, Relaxed);
-    }
-
-    pub fn begin_disruption(&self) {
-        self.lasting_disruptions.fetch_add(1, Relaxed);
-    }
-
-    pub fn end_disruption(&self, now: Duration) {
-        self.lasting_disruptions.fetch_sub(1, Relaxed);
-        self.note_disruption(now);
+    pub fn path(&self) -> MutexGuard<'_, ReceivePath> {
+        self.path.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// How many cancelled receives were shown not to count.
@@ -72,61 +76,138 @@ impl RouterPolls {
             join_all((0..IDLE_POLLS).map(|_| poll_idly(router, &queue))).await;
         };
         let cancelling = async {
-            loop {
-                let queue = open_under_load(router, tenants, CANCELLED_QUEUE).await;
-                if self.cancel_and_receive(router, &queue).await.is_none() {
-                    self.note_disruption(now());
-                }
-            }
+            let queue = open_under_load(router, tenants, CANCELLED_QUEUE).await;
+            let client = CancellingClient {
+                polls: self,
+                router,
+                queue: &queue,
+                undelivered: BTreeMap::new(),
+            };
+            join(
+                self.follow_leader(router, partition_of(&queue)),
+                client.run(tenants),
+            )
+            .await;
         };
         join(idle, cancelling).await;
     }
 
-    /// Sends a message to a receive that is soon cancelled, and checks its first delivery. `None` if a call fails or is slow.
-    async fn cancel_and_receive(&self, router: &Node, queue: &QueueRecord) -> Option<()> {
-        // Earlier levels cannot undo a receive that was retried at a new leader.
-        let is_finalized = router.catalogue().formats() == FormatLevel::LATEST;
-        let began_ms = now().as_millis() as u64;
-        let message = message(began_ms);
-        let body = message.body.clone();
-        let patience = Duration::from_millis(began_ms % CANCEL_WITHIN_MS);
-        let receive = timeout(
-            patience,
-            router.receive(queue, request(Duration::from_secs(1))),
-        );
-        let send = timeout(CALL_LIMIT, router.send(queue, vec![message]));
-        let (response, sent) = join(receive, send).await;
-        sent.ok()?.pop()?.ok()?;
-        let is_cancelled = response.is_err();
-        let mut received = response.unwrap_or_else(|_| Ok(Vec::new())).ok()?;
+    async fn follow_leader(&self, router: &Node, partition: PartitionId) {
+        let route = router.router().route(partition).expect("it has a queue");
+        let mut leaders = route.watch();
         loop {
-            let handles: Vec<&str> = received
-                .iter()
-                .map(|message| message.receipt_handle.as_str())
-                .collect();
-            timeout(CALL_LIMIT, router.delete(queue, &handles))
-                .await
-                .ok()?;
-            if let Some(delivery) = received.iter().find(|message| message.body == body) {
-                if is_finalized && !self.is_disrupted_since(began_ms) {
-                    assert_eq!(
-                        delivery.receive_count, 1,
-                        "a receive without a response has counted; it began at {began_ms} ms with a limit of {patience:?}"
-                    );
-                    self.checked.fetch_add(u32::from(is_cancelled), Relaxed);
-                }
-                return Some(());
-            }
+            let leader = leaders.borrow_and_update().node;
+            self.path().note_leader(leader, now());
+            leaders.changed().await.expect("the route has the sender");
+        }
+    }
+}
+
+impl CancellingClient<'_> {
+    /// Keeps sending while a message is hidden, because only a write shows whether the partition has a quorum.
+    async fn run(mut self, tenants: &Tenants) {
+        loop {
             sleep(PAUSE).await;
-            let receive = router.receive(queue, request(Duration::ZERO));
-            received = timeout(CALL_LIMIT, receive).await.ok()?.ok()?;
+            if tenants.load() == Load::SendAndReceive || self.awaits_message() {
+                self.send_and_cancel().await;
+            }
+            if self.awaits_message() {
+                sleep(PAUSE).await;
+                let receive = self.router.receive(self.queue, request(Duration::ZERO));
+                if let Ok(Ok(received)) = timeout(CALL_LIMIT, receive).await {
+                    self.consume(&received).await;
+                }
+            }
         }
     }
 
-    fn is_disrupted_since(&self, since_ms: u64) -> bool {
-        self.lasting_disruptions.load(Relaxed) > 0
-            || since_ms < self.disrupted_until_ms.load(Relaxed)
+    fn awaits_message(&self) -> bool {
+        self.undelivered.values().any(|sent| sent.is_acknowledged)
     }
+
+    /// Sends a message to a receive that is soon cancelled.
+    async fn send_and_cancel(&mut self) {
+        let can_undo = self
+            .router
+            .catalogue()
+            .formats()
+            .supports(Feature::UndoReceive);
+        let began = now();
+        let began_ms = began.as_millis() as u64;
+        let message = message(began_ms);
+        let body = message.body.to_vec();
+        let patience = Duration::from_millis(began_ms % CANCEL_WITHIN_MS);
+        let receive = self
+            .router
+            .receive(self.queue, request(Duration::from_secs(1)));
+        let send = self.router.send(self.queue, vec![message]);
+        let (response, outcome) = join(timeout(patience, receive), timeout(CALL_LIMIT, send)).await;
+        let is_acknowledged = outcome.is_ok_and(|results| results.iter().all(Result::is_ok));
+        if !is_acknowledged {
+            self.polls.path().note_stall(&self.replica_nodes(), now());
+        }
+        let is_receive_cancelled = response.is_err();
+        self.undelivered.insert(
+            body,
+            SentMessage {
+                began,
+                can_undo,
+                is_acknowledged,
+                is_receive_cancelled,
+            },
+        );
+        if let Ok(Ok(received)) = response {
+            self.consume(&received).await;
+        }
+    }
+
+    async fn consume(&mut self, received: &[Received]) {
+        let mut handles = Vec::new();
+        for delivery in received {
+            handles.push(delivery.receipt_handle.as_str());
+            if let Some(sent) = self.undelivered.remove(&delivery.body[..]) {
+                self.check_first_delivery(&sent, delivery);
+            }
+        }
+        // After a failure, a later receive gets the messages again.
+        timeout(CALL_LIMIT, self.router.delete(self.queue, &handles))
+            .await
+            .ok();
+    }
+
+    fn check_first_delivery(&self, sent: &SentMessage, delivery: &Received) {
+        let path = self.polls.path();
+        if !sent.can_undo || path.was_broken_since(self.router.id(), sent.began) {
+            return;
+        }
+        assert_eq!(
+            delivery.receive_count,
+            1,
+            "a receive without a response has counted before {:?}: {sent:?}, replicas on {:?}, {path:?}",
+            now(),
+            self.replica_nodes()
+        );
+        self.polls
+            .checked
+            .fetch_add(u32::from(sent.is_receive_cancelled), Relaxed);
+    }
+
+    fn replica_nodes(&self) -> Vec<u64> {
+        let groups = self.router.catalogue().groups();
+        let Some(replicas) = groups.get(&GroupKey::Partition(partition_of(self.queue))) else {
+            return Vec::new();
+        };
+        replicas
+            .members
+            .values()
+            .map(|member| member.node)
+            .collect()
+    }
+}
+
+/// A new queue has one partition, and this load is too light to widen it.
+fn partition_of(queue: &QueueRecord) -> PartitionId {
+    queue.descriptor.spread[0]
 }
 
 /// Pauses, waits until the tenants send, and finds or creates a queue.
