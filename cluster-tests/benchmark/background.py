@@ -16,13 +16,13 @@ POLL_SECONDS = 20
 
 def run_light_tenant(cluster: Production, number: int, stop: Event) -> None:
     """Sends, receives and deletes one message in each period. The tenants take turns."""
-    tenant = cluster.light_tenants[number]
+    tenant, queue = cluster.light_queues[number]
     due = time.monotonic() + LIGHT_PERIOD_SECONDS * number / LIGHT_TENANTS
     with closing(cluster.connection(number)) as connection:
         while not stop.wait(due - time.monotonic()):
-            connection.call(tenant.sqs("SendMessage", QueueUrl="queue-0", MessageBody="x" * 1024))
-            for message in connection.call(tenant.sqs("ReceiveMessage", QueueUrl="queue-0")).get("Messages", []):
-                connection.call(tenant.sqs("DeleteMessage", QueueUrl="queue-0", ReceiptHandle=message["ReceiptHandle"]))
+            connection.call(tenant.sqs("SendMessage", QueueUrl=queue, MessageBody="x" * 1024))
+            for message in connection.call(tenant.sqs("ReceiveMessage", QueueUrl=queue)).get("Messages", []):
+                connection.call(tenant.sqs("DeleteMessage", QueueUrl=queue, ReceiptHandle=message["ReceiptHandle"]))
             due += LIGHT_PERIOD_SECONDS
 
 
@@ -56,7 +56,7 @@ def background_traffic(cluster: Production, light_tenants: int = LIGHT_TENANTS) 
         polls = begin_polls(stack, cluster) if cluster.idle_queues else []
         pool = stack.enter_context(ThreadPoolExecutor(LIGHT_TENANTS + 1))
         stack.callback(stop.set)
-        active = min(light_tenants, len(cluster.light_tenants))
+        active = min(light_tenants, len(cluster.light_queues))
         numbers = [index * LIGHT_TENANTS // active for index in range(active)]
         tasks = [pool.submit(run_light_tenant, cluster, number, stop) for number in numbers]
         tasks.append(pool.submit(renew_polls, cluster, polls, stop))

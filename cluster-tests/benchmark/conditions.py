@@ -39,6 +39,10 @@ CONDITIONS = {
 }
 
 
+# In place of `tenants`: the busy tenant makes the requests of the light tenants, on as many queues.
+OWN_LIGHT_TRAFFIC = "own light traffic"
+
+
 def client_context(ca_file: Path) -> ssl.SSLContext:
     """Selects the key exchange, because the system's first choice can make 10,000 handshakes take minutes."""
     context = ssl.create_default_context(cafile=ca_file)
@@ -63,11 +67,13 @@ class Production(ManyTenants):
         if json.loads(status)["enabled"] != ("encryption" in self.conditions):
             raise BenchmarkError(f"the cluster's encryption is not as selected: {status}")
         self.busy_tenant = self.create_tenant("busy") if "signatures" in self.conditions else Tenant("000000000000")
-        self.light_tenants = self.create_tenants(LIGHT_TENANTS, queues=1) if "tenants" in self.conditions else []
-        owners = self.light_tenants or [self.busy_tenant]
+        has_tenants = "tenants" in self.conditions
+        owners = self.create_tenants(LIGHT_TENANTS, queues=0) if has_tenants else [self.busy_tenant]
+        count = LIGHT_TENANTS if has_tenants or OWN_LIGHT_TRAFFIC in self.conditions else 0
+        self.light_queues = [(owners[number % len(owners)], f"light-{number}") for number in range(count)]
         count = IDLE_QUEUES if "polls" in self.conditions else 0
         self.idle_queues = [(owners[number % len(owners)], f"idle-{number}") for number in range(count)]
-        requests = (owner.sqs("CreateQueue", QueueName=name) for owner, name in self.idle_queues)
+        requests = (owner.sqs("CreateQueue", QueueName=name) for owner, name in self.light_queues + self.idle_queues)
         send_all(self.node_ports, requests, CONNECTIONS)
         self.await_routers(owners[-1])
         return version

@@ -17,10 +17,10 @@ from calls import applied_entries
 from clusters import Tools
 from conditions import FLUSH_MS, IDLE_QUEUES, Production
 from idle_polls import IdlePolls, idle_polls
-from measure import OVERRUN_SECONDS
+from measure import OVERRUN_SECONDS, describe_ratios, read_counters
 from peer_calls import CountingCluster
 from processes import BenchmarkError, Command, read_lines, spawn, wait_until
-from saturation import BusyLoad, Meter, Run, saturate
+from saturation import BusyLoad, Meter, Run, Sample, saturate
 from signed import send_all
 from tenancy import CONNECTIONS
 
@@ -130,37 +130,46 @@ class PollBenchmark:
         send_all(cluster.node_ports, requests, CONNECTIONS)
         time.sleep(SETTLE_SECONDS)
         bytes_before = memory_bytes(cluster)
-        with idle_polls(cluster, tenant, queues, arguments.idle_polls) as polls:
-            time.sleep(SETTLE_SECONDS)
-            yield Figure("CPU time with only idle polls, cores", spread, self.describe_cpu(cluster, polls))
-            if "memory" in arguments.poll_rows:
-                kib = (memory_bytes(cluster) - bytes_before) / arguments.idle_polls / 1024
-                target = f"at most {MEMORY_TARGET_KIB}"
-                yield Figure("memory per idle poll, KiB", spread, f"{kib:.1f}", target, kib <= MEMORY_TARGET_KIB)
-            rates = self.neighbour_rates(cluster) if "throughput" in arguments.poll_rows else []
-        yield Figure("failed idle polls", spread, f"{polls.failures:,}", "0", polls.failures == 0)
-        if rates:
-            time.sleep(SETTLE_SECONDS)
-            baseline = self.neighbour_rates(cluster)
-            ratio = median(rates) / median(baseline)
-            ranges = [f"{min(side):,.0f} to {max(side):,.0f}" for side in (rates, baseline)]
-            measured = f"{ratio:.2f} ({ranges[0]} per second, against {ranges[1]})"
+        idle_cores = rate_of(lambda: read_counters(cluster).cpu_seconds, SETTLE_SECONDS)
+        yield Figure("CPU time without polls, cores", spread, f"servers {idle_cores:.3f}")
+        has_neighbour = "throughput" in arguments.poll_rows
+        failures = 0
+        rounds = []
+        for number in range(arguments.rounds if has_neighbour else 1):
+            with idle_polls(cluster, tenant, queues, arguments.idle_polls) as polls:
+                time.sleep(SETTLE_SECONDS)
+                if number == 0:
+                    yield Figure("CPU time with only idle polls, cores", spread, self.describe_cpu(cluster, polls))
+                    kib = (memory_bytes(cluster) - bytes_before) / arguments.idle_polls / 1024
+                    target = f"at most {MEMORY_TARGET_KIB}"
+                    yield Figure("memory per idle poll, KiB", spread, f"{kib:.1f}", target, kib <= MEMORY_TARGET_KIB)
+                beside_polls = self.run_neighbour(cluster) if has_neighbour else None
+            failures += polls.failures
+            if beside_polls:
+                time.sleep(SETTLE_SECONDS)
+                rounds.append((beside_polls, self.run_neighbour(cluster)))
+        yield Figure("failed idle polls", spread, f"{failures:,}", "0", failures == 0)
+        if rounds:
+            ratios = [beside.rate / baseline.rate for beside, baseline in rounds]
+            is_met = median(ratios) > THROUGHPUT_TARGET
             target = f"above {THROUGHPUT_TARGET}"
-            yield Figure("another tenant's throughput", spread, measured, target, ratio > THROUGHPUT_TARGET)
+            yield Figure("another tenant's throughput", spread, describe_ratios(ratios), target, is_met)
+            shares = [beside.generator_cores / baseline.generator_cores for beside, baseline in rounds]
+            yield Figure("its load generators' share of the CPUs", spread, describe_ratios(shares))
 
     def describe_cpu(self, cluster: Production, polls: IdlePolls) -> str:
         meter = Meter(cluster)
         client_cores = rate_of(lambda: polls.cpu_seconds, self.arguments.seconds)
         return f"servers {meter.usage().server_cores:.3f}, polling client {client_cores:.3f}"
 
-    def neighbour_rates(self, cluster: Production) -> list[float]:
+    def run_neighbour(self, cluster: Production) -> Sample:
         arguments = self.arguments
         has_json = "json" in self.conditions
         run = Run(NEIGHBOUR_LOAD, NEIGHBOUR_LOAD.connections, has_json, arguments.warm_up, arguments.seconds)
         with background_traffic(cluster):
             # A warm-up, so that neither side has the first load of a new cluster.
             saturate(cluster, replace(run, seconds=1), [cluster.busy_tenant])
-            return [saturate(cluster, run, [cluster.busy_tenant]).rate for _ in range(arguments.rounds)]
+            return saturate(cluster, run, [cluster.busy_tenant])
 
     def measure_calls(self) -> Iterator[Figure]:
         name = "peer calls per message"

@@ -16,12 +16,13 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from functools import partial
+from pathlib import Path
 from typing import Any
 
 from conditions import Production
 from endpoint import Endpoint
 from measure import OVERRUN_SECONDS, read_counters
-from processes import BenchmarkError, Command, idle_cpu_seconds, read_lines, spawn, wait_until
+from processes import BenchmarkError, Command, cpu_seconds, idle_cpu_seconds, read_lines, spawn, wait_until
 from signed import Tenant, send_all
 from tenancy import CONNECTIONS
 
@@ -86,6 +87,8 @@ class Sample:
     usage: Usage
     send_p50_ms: float = math.nan
     failed_calls: int = 0
+    # On saturated CPUs this follows the throughput, but not the changing speed of a shared machine.
+    generator_cores: float = 0
 
     @property
     def rate(self) -> float:
@@ -129,6 +132,9 @@ class LoadGenerator:
     def await_stage(self, stage: str) -> None:
         if not any(line.startswith(f"bench: {stage}") for line in self.lines):
             raise BenchmarkError(f"the load generator ended before {stage}")
+
+    def cpu_seconds(self) -> float:
+        return cpu_seconds(Path(f"/proc/{self.process.pid}"))
 
     def interrupt(self) -> None:
         self.process.send_signal(signal.SIGINT)
@@ -200,18 +206,22 @@ def saturate(cluster: Production, run: Run, tenants: Sequence[Tenant]) -> Sample
         for generator in generators:
             generator.await_stage("measuring")
         meter = Meter(cluster)
+        generator_seconds = sum(generator.cpu_seconds() for generator in generators)
         if run.load.kind == "fan-out":
             rates = [copy_rate(cluster, run.seconds)]
         else:
             time.sleep(run.seconds)
         usage = meter.usage()
+        generator_seconds = sum(generator.cpu_seconds() for generator in generators) - generator_seconds
+        generator_cores = generator_seconds / (time.monotonic() - meter.counters.time)
         reports = stop_all(generators)
     if not rates:
         last_call = "send" if run.load.kind == "send" else "delete"
         by_generator = [report[last_call]["messages_per_second"] for report in reports]
         rates = [sum(by_generator[first : first + GENERATORS]) for first in range(0, len(reports), GENERATORS)]
     failed = sum(sum(report[call]["errors"].values()) for report in reports for call in ("send", "receive", "delete"))
-    return Sample(rates, usage, max(report["send"]["latency_ms"]["p50"] or math.inf for report in reports), failed)
+    send_p50_ms = max(report["send"]["latency_ms"]["p50"] or math.inf for report in reports)
+    return Sample(rates, usage, send_p50_ms, failed, generator_cores)
 
 
 def redrive(cluster: Production, run: Run) -> Sample:
