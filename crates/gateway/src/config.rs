@@ -56,6 +56,8 @@ pub struct GatewayLimits {
     /// Connections at one time from one address, or from one /64 network of IPv6. High, since a load balancer or a
     /// NAT gateway is one address for many clients.
     pub connections_per_address: usize,
+    /// Rejected connections that may stay open beyond those limits, while their response is delayed.
+    pub delayed_rejections: usize,
     /// The size of a request without escapes, in bytes: a batch has 1 MiB, and its JSON some more. Escapes make a
     /// body longer, see [`GatewayLimits::wire_bytes`].
     pub request_bytes: usize,
@@ -131,6 +133,7 @@ impl Default for GatewayLimits {
         Self {
             connections: 20_000,
             connections_per_address: 10_000,
+            delayed_rejections: 1_024,
             request_bytes: (1 << 20) + (256 << 10),
             bodies_bytes: 256 << 20,
             unproved_bytes: 64 << 20,

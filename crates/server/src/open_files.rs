@@ -12,6 +12,8 @@ pub(crate) struct Descriptors {
     pub(crate) connections: usize,
     /// For the connections and DNS lookups of HTTP subscriptions.
     pub(crate) webhooks: usize,
+    /// For connections of clients whose rejection is delayed.
+    pub(crate) rejections: usize,
 }
 
 /// Descriptors that are reserved for segments, checkpoints, the catalogue and connections of other nodes and of
@@ -50,15 +52,19 @@ pub(crate) fn raise() -> usize {
 }
 
 impl Descriptors {
-    /// Lowers both numbers until they and the reserve fit a limit of open files.
+    /// Lowers the numbers until they and the reserve fit a limit of open files.
     pub(crate) fn within(self, open_files: usize) -> Self {
         let reserved = (open_files / 2).clamp(RESERVED_MIN, RESERVED);
         let available = open_files.saturating_sub(reserved).max(open_files / 4);
         let guaranteed = WEBHOOKS_GUARANTEED.min(available / 4);
         let connections = self.connections.min(available - guaranteed);
+        let webhooks = self.webhooks.min(available - connections);
+        let unused = available - connections - webhooks;
         Self {
             connections,
-            webhooks: self.webhooks.min(available - connections),
+            webhooks,
+            // The limit on connections also bounds their memory.
+            rejections: self.rejections.min(unused).min(connections / 2),
         }
     }
 }
@@ -70,21 +76,23 @@ mod tests {
     #[test]
     fn connections_leave_room_for_the_log() {
         for (connections, open_files, expected) in [
-            (20_000, usize::MAX, (20_000, 4_096)),
-            (20_000, 1 << 20, (20_000, 4_096)),
-            (20_000, 20_000, (17_952, 1_024)),
-            (20_000, 1_024, (384, 128)),
-            (20_000, 512, (192, 64)),
-            (20_000, 256, (48, 16)),
-            (100, 1_024, (100, 412)),
+            (20_000, usize::MAX, (20_000, 4_096, 1_024)),
+            (20_000, 1 << 20, (20_000, 4_096, 1_024)),
+            (20_000, 20_000, (17_952, 1_024, 0)),
+            (20_000, 1_024, (384, 128, 0)),
+            (20_000, 512, (192, 64, 0)),
+            (20_000, 256, (48, 16, 0)),
+            (100, 1_024, (100, 412, 0)),
+            (100, 20_000, (100, 4_096, 50)),
         ] {
             let wanted = Descriptors {
                 connections,
                 webhooks: 4_096,
+                rejections: 1_024,
             };
             let granted = wanted.within(open_files);
             assert_eq!(
-                (granted.connections, granted.webhooks),
+                (granted.connections, granted.webhooks, granted.rejections),
                 expected,
                 "{open_files}"
             );

@@ -176,11 +176,14 @@ fn limit_connections(limits: &mut Limits, topics: &mut TopicsConfig) {
     let wanted = Descriptors {
         connections: limits.connections,
         webhooks: topics.webhook_descriptors,
+        rejections: limits.delayed_rejections,
     };
     let Descriptors {
         connections,
         webhooks,
+        rejections,
     } = wanted.within(open_files);
+    limits.delayed_rejections = rejections;
     topics.webhook_descriptors = webhooks;
     if connections < limits.connections {
         let wanted = limits.connections;

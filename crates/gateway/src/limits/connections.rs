@@ -7,12 +7,14 @@
 use std::collections::{BTreeMap, HashMap};
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, MutexGuard};
+use std::sync::{Arc, MutexGuard, OnceLock};
 
 use hikyaku_metadata::TenantId;
 use hikyaku_tasks::Mutex;
 use tokio::sync::watch;
+use tokio::time::Instant;
 
+use super::rejection_delays::{RejectionDelay, RejectionDelays};
 use crate::config::GatewayLimits;
 
 /// The length of an IPv6 network that counts as one client, which can choose the rest of its address itself.
@@ -32,6 +34,7 @@ pub(crate) struct ConnectionLimits {
     total_max: usize,
     per_address_max: usize,
     open: Mutex<Open>,
+    rejection_delays: RejectionDelays,
 }
 
 #[derive(Default)]
@@ -82,6 +85,8 @@ pub(crate) struct CountedConnection {
     connection: Arc<Connection>,
     /// Locked only by the connection's own task, so never contended.
     tenant: Mutex<TenantId>,
+    /// Once it is set, the connection is in no group.
+    rejection_delay: OnceLock<RejectionDelay>,
 }
 
 impl ConnectionLimits {
@@ -91,6 +96,7 @@ impl ConnectionLimits {
             total_max: limits.connections,
             per_address_max: limits.connections_per_address,
             open: Mutex::default(),
+            rejection_delays: RejectionDelays::new(limits),
         }
     }
 
@@ -129,6 +135,7 @@ impl ConnectionLimits {
             limits: Arc::clone(self),
             connection,
             tenant: Mutex::new(TenantId::NONE),
+            rejection_delay: OnceLock::new(),
         })
     }
 
@@ -289,7 +296,7 @@ impl CountedConnection {
             return;
         }
         let mut open = self.limits.open();
-        if !self.is_evicted() {
+        if self.is_in_groups() {
             open.remove(*current, &self.connection);
             open.insert(tenant, &self.connection);
         }
@@ -316,6 +323,30 @@ impl CountedConnection {
         self.connection.close.send_replace(true);
     }
 
+    /// Closes a tenant's excess connection after its current request. The response may have to wait until
+    /// [`Self::rejection_time`].
+    pub(crate) fn reject(&self, tenant: TenantId) {
+        self.close();
+        let Some(delay) = self.limits.rejection_delays.schedule(tenant) else {
+            return;
+        };
+        let counted_tenant = self.tenant();
+        let mut open = self.limits.open();
+        if self.is_in_groups() {
+            open.remove(counted_tenant, &self.connection);
+            self.rejection_delay.get_or_init(|| delay);
+        }
+    }
+
+    /// When the response of a rejected connection is due, if it is delayed.
+    pub(crate) fn rejection_time(&self) -> Option<Instant> {
+        self.rejection_delay.get().map(|delay| delay.until)
+    }
+
+    fn is_in_groups(&self) -> bool {
+        !self.is_evicted() && self.rejection_delay.get().is_none()
+    }
+
     /// Becomes true when the connection is evicted or asked to close.
     pub(crate) fn closing(&self) -> watch::Receiver<bool> {
         self.connection.close.subscribe()
@@ -328,7 +359,7 @@ impl Drop for CountedConnection {
         let mut open = self.limits.open();
         if self.is_evicted() {
             open.closing -= 1;
-        } else {
+        } else if self.is_in_groups() {
             open.remove(tenant, &self.connection);
         }
     }

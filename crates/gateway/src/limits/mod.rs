@@ -16,6 +16,7 @@ mod exchanges;
 pub(crate) mod pacing;
 pub(crate) mod pre_auth_memory;
 pub(crate) mod quotas;
+mod rejection_delays;
 mod request_rates;
 pub(crate) mod tenant_limits;
 

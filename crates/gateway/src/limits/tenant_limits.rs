@@ -39,7 +39,7 @@ pub(crate) fn admit_connection(
     let admitted = node.map_or(Ok(()), |node| node.admit_connection(tenant));
     if admitted.is_err() {
         connection.attribute_to(TenantId::NONE);
-        connection.close();
+        connection.reject(tenant);
     }
     admitted.map_err(throttled)
 }
@@ -48,7 +48,7 @@ pub(crate) fn admit_connection(
 /// that one's client would reconnect at once and evict the next; SDKs back off after a throttling error.
 pub(crate) fn admit_long_poll(node: &Node, connection: &CountedConnection) -> Result<(), AwsError> {
     if connection.is_in_reserve(|tenant| node.catalogue().limits_of(tenant).weight()) {
-        connection.close();
+        connection.reject(connection.tenant());
         let message = "The tenant's long polls exceed its share of this server's connections.";
         return Err(AwsError::new(CommonCode::Throttling, message));
     }

@@ -75,10 +75,15 @@ impl Pipeline<'_> {
     }
 
     /// Ends the turn of a request that has its response, and delays a throttling error unless that would keep a
-    /// connection from closing.
+    /// counted connection from closing.
     pub(super) async fn end_turn(&self, error: Option<&'static str>) {
         self.turn.end(0);
-        if error.is_some_and(|name| THROTTLING_ERRORS.contains(&name)) && !*self.stop.borrow() {
+        if let Some(due) = self.connection.rejection_time() {
+            // Boxed, so that the futures of other requests do not grow by a timer.
+            Box::pin(tokio::time::sleep_until(due)).await;
+        } else if error.is_some_and(|name| THROTTLING_ERRORS.contains(&name))
+            && !*self.stop.borrow()
+        {
             self.gateway.limiter.fair_queue.delay_throttled().await;
         }
     }

@@ -55,6 +55,19 @@ async fn write(
     members: &Value,
     withheld: usize,
 ) -> DuplexStream {
+    let io = write_at_once(server, signer, action, members, withheld).await;
+    wait_until_idle().await;
+    io
+}
+
+/// As [`write`], without waiting for the server.
+async fn write_at_once(
+    server: &TestServer,
+    signer: Signer,
+    action: &str,
+    members: &Value,
+    withheld: usize,
+) -> DuplexStream {
     let mut request = json_request(action, members);
     signer.sign("sqs", now(), &mut request);
     let mut text = format!(
@@ -69,7 +82,6 @@ async fn write(
     io.write_all(&text.as_bytes()[..text.len() - withheld])
         .await
         .unwrap();
-    wait_until_idle().await;
     io
 }
 
@@ -141,6 +153,35 @@ async fn excess_long_polls_are_throttled_and_evict_none() {
     act(&mut bob, BOB, "ReceiveMessage", poll(1)).await;
     let evicted = bob.metric("hikyaku_connections_evicted_total").await;
     assert_eq!(evicted, 0.0);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn excess_workers_that_reconnect_at_once_are_rejected_at_a_limited_rate() {
+    let server = server_with(GatewayLimits {
+        connections: 32,
+        ..GatewayLimits::default()
+    })
+    .await;
+    let mut polls = Vec::new();
+    for _ in 0..30 {
+        polls.push(write(&server, ALICE, "ReceiveMessage", &poll(20), 0).await);
+    }
+
+    let begun = Instant::now();
+    let mut excess = Vec::new();
+    for _ in 0..21 {
+        excess.push(write_at_once(&server, ALICE, "ReceiveMessage", &poll(20), 0).await);
+        sleep(Duration::from_millis(1)).await;
+    }
+    for connection in &mut excess {
+        let mut response = String::new();
+        connection.read_to_string(&mut response).await.unwrap();
+        assert!(response.contains("RequestThrottled"), "{response}");
+    }
+
+    assert!(begun.elapsed() >= Duration::from_millis(100));
+    let mut bob = server.client().await;
+    assert_eq!(bob.metric("hikyaku_connections_evicted_total").await, 0.0);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

@@ -14,6 +14,8 @@ pub struct Limits {
     pub connections: usize,
     /// Client connections at one time from one address, or one /64 network of IPv6.
     pub connections_per_address: usize,
+    /// File descriptors for connections whose rejection is delayed. It is not a key, but follows from the open file limit.
+    pub delayed_rejections: usize,
     /// The body of one request, in bytes. SQS messages have up to 1 MiB, and the request some more.
     pub request_bytes: usize,
     /// The bodies of all requests and answers under way, in bytes; what exceeds it waits or is throttled.
@@ -66,6 +68,7 @@ impl Default for Limits {
             memory_bytes: 1 << 30,
             connections: 20_000,
             connections_per_address: 10_000,
+            delayed_rejections: 1_024,
             request_bytes: MESSAGE_BYTES + (256 << 10),
             bodies_bytes: 256 << 20,
             unproved_bytes: 64 << 20,

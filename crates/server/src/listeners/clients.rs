@@ -133,6 +133,7 @@ fn gateway_config(config: &Config, ports: Ports) -> GatewayConfig {
         limits: GatewayLimits {
             connections: limits.connections,
             connections_per_address: limits.connections_per_address,
+            delayed_rejections: limits.delayed_rejections,
             request_bytes: limits.request_bytes,
             bodies_bytes: limits.bodies_bytes,
             unproved_bytes: limits.unproved_bytes,
