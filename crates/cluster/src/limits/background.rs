@@ -256,7 +256,7 @@ impl Background {
         if copies.iter().all(|lane| lane.count == 0) || !self.is_contended(tenant) {
             return Ok(Duration::ZERO);
         }
-        let threads = Handle::current().metrics().num_workers().max(2) as u32;
+        let threads = Handle::current().metrics().num_workers() as u32;
         let (mut state, now) = (self.state(), Instant::now());
         let share = state.share_of(tenant, now).scale.factor();
         let charge = Charge {

@@ -32,7 +32,7 @@ impl Pacer {
     /// Waits until a batch of so many ticks may begin. Batches begin in the order of their calls.
     /// `speed` is the tenant's weight times its share. Returns whether the batch had to wait.
     pub async fn wait(&self, ticks: usize, speed: f64) -> bool {
-        let threads = Handle::current().metrics().num_workers().max(2) as u32;
+        let threads = Handle::current().metrics().num_workers() as u32;
         let length = Duration::from_secs(ticks as u64) / (TICKS_PER_THREAD * threads);
         let begin_at = {
             let mut next_batch_at = self.next_batch_at.lock().await;
@@ -64,6 +64,6 @@ mod tests {
                 start.elapsed().as_millis()
             });
 
-        assert_eq!(join_all(batches).await, [0, 16, 17, 21]);
+        assert_eq!(join_all(batches).await, [0, 32, 34, 42]);
     }
 }

@@ -357,7 +357,7 @@ async fn a_later_tick_of_another_tenant_overtakes_a_burst() {
     assert_eq!(received["Messages"][0]["Body"], utc_text(at_ms));
     let statistics = delivery.tick_statistics();
     assert!(statistics.fired < BURST as u64, "{statistics:?}");
-    sleep(Duration::from_secs(3)).await;
+    sleep(Duration::from_secs(4)).await;
     let counts = json!({ "QueueUrl": QUEUE, "AttributeNames": ["All"] });
     let counts = fixture.operate(ALICE, "GetQueueAttributes", counts).await;
     assert_eq!(
@@ -484,7 +484,7 @@ async fn copies_through_another_tenants_topic_delay_only_the_ticks_for_that_tena
     // These copies take 8 s.
     let copies = LaneCopies {
         owner: tenant(BOB),
-        count: 80_000,
+        count: 40_000,
     };
     group.node.pace_copies(tenant(ALICE), &[copies]).unwrap();
 

@@ -169,7 +169,7 @@ async fn a_bus_that_skips_delivers_to_the_topic_of_a_throttled_tenant() {
     // These copies take 11 s.
     let copies = LaneCopies {
         owner: tenant(BOB),
-        count: 110_000,
+        count: 55_000,
     };
     fixture.0.node.pace_copies(tenant(BOB), &[copies]).unwrap();
 
@@ -220,7 +220,7 @@ async fn assert_only_events_for_bob_wait(fixture: &Fixture, bus: &str) {
     };
 
     // These copies take 470 ms, which is 220 ms more than the burst.
-    time_to_put("r", 240_000).await;
+    time_to_put("r", 120_000).await;
     let to_own_queue = time_to_put("own", 1).await;
     let to_topic = time_to_put("r", 1).await;
 

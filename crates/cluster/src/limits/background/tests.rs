@@ -61,7 +61,7 @@ async fn stalled_jobs_delay_no_other_tenant_and_give_up_their_slots() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn publishes_are_delayed_by_their_tenants_copies_and_then_throttled() {
     let background = with_active(&[NOISY, QUIET]);
-    let per_second = 2 * COPIES_PER_THREAD;
+    let per_second = COPIES_PER_THREAD;
     for second in 0..=WAIT_MAX.as_secs() {
         let delay = Duration::from_secs(second).saturating_sub(COPIES_BURST);
         assert_eq!(
@@ -100,7 +100,7 @@ async fn a_share_grows_with_its_copies_until_another_tenant_is_delayed() {
     let background = with_active(&[NOISY, QUIET]);
     let end = Instant::now() + Duration::from_secs(2);
     while Instant::now() < end {
-        sleep(background.pace(NOISY, 1, &copies(NOISY, 1_000)).unwrap()).await;
+        sleep(background.pace(NOISY, 1, &copies(NOISY, 500)).unwrap()).await;
     }
     let grown = background.share(NOISY).unwrap();
     assert!(grown > 8.0, "{grown}");

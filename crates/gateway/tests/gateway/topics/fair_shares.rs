@@ -58,14 +58,14 @@ async fn a_delivery_overtakes_the_fan_out_of_another_tenant() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn publishes_are_paced_by_their_copies_only_while_another_tenant_is_active() {
     let fixture = Fixture::start().await;
-    let topic = topic_with_queues(&fixture, ALICE, 21).await;
+    let topic = topic_with_queues(&fixture, ALICE, 11).await;
     let body = "x".repeat(199 << 10);
     let second_publish_waits = async || {
         let begun = Instant::now();
         for _ in 0..2 {
             fixture.publish(ALICE, &topic, &body).await.unwrap();
         }
-        // 4,000 copies of 1 KiB take 400 ms, of which 250 ms are the burst.
+        // 2,000 copies of 1 KiB take 400 ms, of which 250 ms are the burst.
         begun.elapsed() >= Duration::from_millis(150)
     };
     assert!(!second_publish_waits().await);
