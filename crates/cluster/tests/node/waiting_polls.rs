@@ -12,8 +12,8 @@ use hikyaku_test_support::wait::until;
 use tokio::time::{Instant, sleep};
 
 use super::support::{
-    Expect, bodies, cluster, disks, message, ordered, queue, queue_with, send, spawn_long_poll,
-    start_ready, start_with_queue, up_to, waiting,
+    Expect, bodies, cluster, delete_all, disks, message, ordered, queue, queue_with, send,
+    spawn_long_poll, start_ready, start_with_queue, up_to, waiting,
 };
 
 const ROUTER: u64 = 9;
@@ -54,6 +54,19 @@ impl Fixture {
     fn forwarded(&self) -> u64 {
         let [(_, forwarded), _] = self.router.peer_requests();
         forwarded
+    }
+
+    async fn forwarded_during(&self, period: Duration) -> u64 {
+        let before = self.forwarded();
+        sleep(period).await;
+        self.forwarded() - before
+    }
+
+    /// Sends each message to a random partition.
+    async fn send_singly(&self, messages: usize) {
+        for _ in 0..messages {
+            send(&self.router, &self.queue, vec![message(1)]).await;
+        }
     }
 
     /// Runs concurrent long polls for one message each, and counts their messages.
@@ -221,18 +234,69 @@ async fn a_queue_beyond_the_probe_budget_delivers_and_gets_freed_probes() {
     let probed_poll = spawn_long_poll(&fixture.router, &fixture.queue);
     sleep(SECOND).await;
 
-    let before = fixture.forwarded();
     let poll = spawn_long_poll(&fixture.router, &excess);
     sleep(SECOND).await;
-    assert_eq!(fixture.forwarded(), before, "the queue has no probes");
+    let requests = fixture.forwarded_during(3 * SECOND).await;
+    assert!(requests >= 2, "{requests} counts on the forward streams");
     send(&fixture.nodes[0], &excess, vec![message(1)]).await;
     let sent_at = Instant::now();
     assert_eq!(bodies(&poll.await.unwrap().unwrap()), [1]);
     assert!(sent_at.elapsed() < 2 * SECOND);
 
     let _poll = spawn_long_poll(&fixture.router, &excess);
-    let before = fixture.forwarded();
     probed_poll.abort();
     sleep(7 * SECOND).await;
-    assert!(fixture.forwarded() >= before + 2, "the queue has probes");
+    let requests = fixture.forwarded_during(3 * SECOND).await;
+    assert_eq!(requests, 0, "a queue with probes needs no counts");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn probes_follow_new_leaders() {
+    for is_graceful in [true, false] {
+        let fixture = Fixture::with_spread(2).await;
+        let poll = fixture.poll(20);
+        let replace_leader_and_send = async {
+            sleep(SECOND).await;
+            let partition = fixture.queue.descriptor.spread[1];
+            let mut nodes = fixture.nodes.iter();
+            let leader = nodes.find(|node| node.router().leads(partition)).unwrap();
+            if is_graceful {
+                leader.transfer_leadership(5 * SECOND).await;
+            } else {
+                for other in [1, 2, 3, ROUTER] {
+                    if other != leader.id() {
+                        fixture.wires.between(leader.id(), other, LinkState::Drops);
+                    }
+                }
+            }
+            sleep(5 * SECOND).await;
+            fixture.send_singly(20).await;
+            Instant::now()
+        };
+        let (messages, sent_at) = tokio::join!(poll, replace_leader_and_send);
+        assert_eq!(messages, 20);
+        let delay = sent_at.elapsed();
+        assert!(delay < 3 * SECOND, "{delay:?}; graceful: {is_graceful}");
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn renewed_probes_report_messages() {
+    let (node, _) = start_with_queue().await;
+    let attributes = Attributes {
+        spread_width: Some(2),
+        ..Attributes::default()
+    };
+    let wide = queue_with(&node, "wide", false, attributes).await;
+    // The messages arrive before and after the end of the first round of probes.
+    for number in 0..8 {
+        let poll = spawn_long_poll(&node, &wide);
+        sleep(10 * SECOND).await;
+        send(&node, &wide, vec![message(number)]).await;
+        let sent_at = Instant::now();
+        let received = poll.await.unwrap().unwrap();
+        assert_eq!(bodies(&received), [number]);
+        assert!(sent_at.elapsed() < SECOND, "message {number} is late");
+        delete_all(&node, &wide, &received).await;
+    }
 }

@@ -77,30 +77,52 @@ fn the_polls_of_a_silent_router_take_no_message() {
 
 #[test]
 fn an_idle_poll_takes_little_memory_at_any_spread() {
-    const POLLS: usize = 100;
+    const QUEUES: usize = 4;
+    const POLLS_PER_QUEUE: usize = 25;
+    const SPREAD_BYTES_MAX: usize = 6 << 10;
     meter::run(async {
-        let cluster = RoutedCluster::start(WIDEST_SPREAD).await;
+        let cluster = RoutedCluster::with_probe_budget(WIDEST_SPREAD, 1_024).await;
         let router = &cluster.router;
+        let name = |spread: u32, number: usize| format!("spread-{spread}-{number}");
         // All polls stay open, so that no measurement includes freed memory.
         let mut polls = Vec::new();
-        for spread in [WIDEST_SPREAD, 1] {
-            let queue = format!("spread-{spread}");
-            router.create_queue(BOB, &queue, spread).await;
-            // The first polls allocate what all polls of the queue share.
-            polls.extend(router.begin_polls(BOB, &queue, 10).await);
+        let mut bytes_per_poll = Vec::new();
+        for spread in [1, WIDEST_SPREAD] {
+            for number in 0..=QUEUES {
+                router
+                    .create_queue(ALICE, &name(spread, number), spread)
+                    .await;
+            }
+            // The first queue allocates what all queues share.
+            polls.extend(router.begin_polls(ALICE, &name(spread, 0), 10).await);
+            sleep(Duration::from_secs(3)).await;
             let before = meter::held_bytes();
 
-            polls.extend(router.begin_polls(BOB, &queue, POLLS).await);
+            for number in 1..=QUEUES {
+                let queue = name(spread, number);
+                polls.extend(router.begin_polls(ALICE, &queue, POLLS_PER_QUEUE).await);
+            }
 
-            let bytes = meter::held_bytes().saturating_sub(before) / POLLS;
-            assert!(
-                bytes <= IDLE_POLL_BYTES_MAX,
-                "a poll of {spread} partitions takes {bytes} bytes"
-            );
+            let bytes = meter::held_bytes().saturating_sub(before);
+            bytes_per_poll.push(bytes / (QUEUES * POLLS_PER_QUEUE));
         }
+        let narrow = bytes_per_poll[0];
+        let wide = bytes_per_poll[1];
+        assert!(
+            narrow.max(wide) <= IDLE_POLL_BYTES_MAX && wide <= narrow + SPREAD_BYTES_MAX,
+            "a poll takes {wide} bytes, and {narrow} with one partition"
+        );
         for poll in &mut polls {
             assert!(poll.read_u8().now_or_never().is_none(), "a poll has ended");
         }
+        router.send(&name(WIDEST_SPREAD, QUEUES), 1, "m").await;
+        let mut responses: FuturesUnordered<_> =
+            polls.into_iter().map(read_first_deliveries).collect();
+        let messages = timeout(QUIESCENCE, responses.next()).await;
+        assert_eq!(
+            messages.expect("the last queue has probes").unwrap().len(),
+            1
+        );
     });
 }
 

@@ -40,6 +40,11 @@ pub struct Endpoint(TestServer);
 impl RoutedCluster {
     /// The meter observes the budget of the router.
     pub async fn start(partitions: u32) -> Self {
+        // One tenant gets the probes of two queues with the widest spread.
+        Self::with_probe_budget(partitions, 128).await
+    }
+
+    pub async fn with_probe_budget(partitions: u32, probes: usize) -> Self {
         let wires = Wires::default();
         let disks = NODES.map(|id| Arc::new(SimDisk::new(id)));
         let mut nodes = Vec::new();
@@ -57,10 +62,7 @@ impl RoutedCluster {
         }
         let mut builder = NodeBuilder::router(Arc::new(wires.used_by(ROUTER)), ROUTER);
         builder.settings.partitions = partitions;
-        // One tenant gets the probes of two queues with the widest spread.
-        builder.settings.limits.probes = 128;
-        // The first polls of a few queues reach this limit.
-        builder.settings.limits.counts_per_node = 2;
+        builder.settings.limits.probes = probes;
         let router = builder.start().await;
         wait_until_finalized(&router).await;
         let router = Endpoint::of(router);
