@@ -339,6 +339,27 @@ pub struct ParkRequest {
     #[prost(uint32, tag = "45")]
     pub known_formats: u32,
 }
+/// The probes of one queue at several partitions of a node. The first probe that ends also ends the others.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ProbeBatchRequest {
+    #[prost(uint64, tag = "1")]
+    pub queue: u64,
+    #[prost(uint32, repeated, tag = "2")]
+    pub partitions: ::prost::alloc::vec::Vec<u32>,
+}
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct ProbeBatchResponse {
+    #[prost(message, repeated, tag = "1")]
+    pub ended: ::prost::alloc::vec::Vec<EndedProbe>,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct EndedProbe {
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    /// absent: the probe failed or expired
+    #[prost(message, optional, tag = "2")]
+    pub receivable: ::core::option::Option<Receivable>,
+}
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct CountsRequest {
     #[prost(uint32, tag = "1")]
@@ -3721,7 +3742,7 @@ pub struct PeerRequest {
     /// replica id; a request for another replica is refused; 0 in those to a leader
     #[prost(uint64, tag = "3")]
     pub target: u64,
-    #[prost(oneof = "peer_request::Request", tags = "4, 5, 6, 7, 8, 9")]
+    #[prost(oneof = "peer_request::Request", tags = "4, 5, 6, 7, 8, 9, 10, 11")]
     pub request: ::core::option::Option<peer_request::Request>,
 }
 /// Nested message and enum types in `PeerRequest`.
@@ -3740,18 +3761,24 @@ pub mod peer_request {
         Park(super::ParkRequest),
         #[prost(message, tag = "9")]
         GivenUp(super::GivenUp),
+        /// fails before 0.24.0
+        #[prost(message, tag = "10")]
+        ProbeBatch(super::ProbeBatchRequest),
+        /// fails before 0.24.0
+        #[prost(message, tag = "11")]
+        Counts(super::CountsRequest),
     }
 }
-#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+#[derive(Clone, PartialEq, ::prost::Message)]
 pub struct PeerAnswer {
     #[prost(uint64, tag = "1")]
     pub sequence: u64,
-    #[prost(oneof = "peer_answer::Answer", tags = "2, 3, 4, 5, 6")]
+    #[prost(oneof = "peer_answer::Answer", tags = "2, 3, 4, 5, 6, 7, 8")]
     pub answer: ::core::option::Option<peer_answer::Answer>,
 }
 /// Nested message and enum types in `PeerAnswer`.
 pub mod peer_answer {
-    #[derive(Clone, PartialEq, Eq, Hash, ::prost::Oneof)]
+    #[derive(Clone, PartialEq, ::prost::Oneof)]
     pub enum Answer {
         #[prost(message, tag = "2")]
         Append(super::AppendResponse),
@@ -3763,6 +3790,10 @@ pub mod peer_answer {
         Failure(super::Failure),
         #[prost(message, tag = "6")]
         Submitted(super::SubmitResponse),
+        #[prost(message, tag = "7")]
+        ProbeBatch(super::ProbeBatchResponse),
+        #[prost(message, tag = "8")]
+        Counts(super::CountsResponse),
     }
 }
 /// What goes to a peer at once. Requests for one replica are put to it in their order.

@@ -286,6 +286,13 @@ impl NodeCalls for PeerRequestHandler {
         })
     }
 
+    fn probe_batch(
+        &self,
+        batch: wire::ProbeBatchRequest,
+    ) -> BoxFuture<'_, wire::ProbeBatchResponse> {
+        Box::pin(self.view.router.probe_batch_here(batch))
+    }
+
     fn queue_counts(&self, request: wire::CountsRequest) -> BoxFuture<'_, wire::CountsResponse> {
         use wire::counts_response::Result as Answer;
         Box::pin(async move {

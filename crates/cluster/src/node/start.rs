@@ -122,7 +122,6 @@ impl Node {
             Arc::clone(&parts.entropy),
             settings.request_budget,
             delays,
-            settings.limits.counts_per_node,
         );
         let router = Arc::new(router);
         let view = Arc::new(ClusterView {

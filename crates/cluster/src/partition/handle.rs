@@ -5,13 +5,14 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
+use hikyaku_proto::node::Receivable;
 use hikyaku_queue::{Command, Counts, Delivery, Name, Operation, Outboxes, PartitionId, QueueId};
 use hikyaku_raft::{DiskState, Group, Leadership};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
 use tokio::time::Instant;
 
 use super::batch::{unstamp, unstamp_with_digest};
-use super::call::{Answered, Call, SubmitError};
+use super::call::{Answered, Call, SubmitError, own_call};
 use super::holders::Holders;
 use super::message_rates::{LatestRates, MessageCounts, MessageRates};
 use super::unconfirmed_deliveries::UnconfirmedDeliveries;
@@ -149,6 +150,23 @@ impl PartitionHandle {
             return Err(SubmitError::Overloaded);
         }
         Ok(answered)
+    }
+
+    /// Submits a probe. The future is much smaller than that of [`Self::submit`], and yields `None` if the probe fails or expires.
+    pub(crate) fn probe(
+        &self,
+        command: Command,
+        until: Instant,
+    ) -> impl Future<Output = Option<Receivable>> + use<> {
+        let (sender, response) = oneshot::channel();
+        let call = Call {
+            wait_until: Some(until),
+            answer: Some(sender),
+            ..own_call(command)
+        };
+        // A call that finds no room is dropped, which closes `response`.
+        self.calls.try_send(call).ok();
+        async move { response.await.ok()?.ok()?.receivable }
     }
 
     /// Reads the bodies of the deliveries that `room` admits. The other

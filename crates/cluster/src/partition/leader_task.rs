@@ -80,8 +80,6 @@ pub struct PartitionLimits {
     pub parked_polls: usize,
     /// The probes that this process keeps at all leaders together.
     pub probes: usize,
-    /// The concurrent counts that the receives of this process request from one node. Further ones wait up to 500 ms.
-    pub counts_per_node: usize,
 }
 
 impl Default for PartitionLimits {
@@ -90,7 +88,6 @@ impl Default for PartitionLimits {
             calls: 16_384,
             parked_polls: 100_000,
             probes: 16_384,
-            counts_per_node: 256,
         }
     }
 }

@@ -19,6 +19,9 @@ use super::call::Call;
 /// Most grants of one queue that may be under way.
 const WINDOW_MAX: usize = 256;
 
+/// How many of a queue's latest polls a new probe searches for the probe that it replaces.
+const REPLACED_SEARCH_MAX: usize = 64;
+
 /// All parked polls of a partition.
 #[derive(Default)]
 pub struct LongPolls {
@@ -49,7 +52,8 @@ impl QueuePolls {
     fn new(owner: TenantId) -> Self {
         Self {
             owner,
-            polls: VecDeque::new(),
+            // Most queues have one or two polls here, and the default capacity is four.
+            polls: VecDeque::with_capacity(2),
             granting: 0,
             window: 1,
             deadline: None,
@@ -260,6 +264,20 @@ impl LongPolls {
         polls.into_iter().map(|(_, call)| call).collect()
     }
 
+    /// Drops the latest abandoned poll of a queue. A probe that was replaced must get no share of the messages.
+    pub fn remove_replaced(&mut self, queue: QueueId) {
+        let Some(parked) = self.queues.get(&queue) else {
+            return;
+        };
+        let mut latest = parked.polls.iter().rev().take(REPLACED_SEARCH_MAX);
+        let Some(&(ticket, _)) = latest.find(|(_, call)| call.is_abandoned()) else {
+            return;
+        };
+        if let Some(until) = self.take(queue, ticket).and_then(|call| call.wait_until) {
+            self.ends.remove(&(until, queue, ticket));
+        }
+    }
+
     /// Drops polls whose client has gone, and queues without polls.
     pub fn remove_abandoned(&mut self) {
         for (queue, parked) in &mut self.queues {
@@ -388,6 +406,21 @@ mod tests {
         assert_eq!(long_polls.len(), 1);
         let granted = long_polls.grant(QUEUE).expect("one still waits");
         assert_eq!(granted.command.request_id, RequestId(2));
+    }
+
+    #[tokio::test(crate = "seeded")]
+    async fn only_an_abandoned_poll_is_replaced() {
+        let until = Instant::now() + Duration::from_secs(20);
+        let mut long_polls = LongPolls::default();
+        let (abandoned, _) = poll(1, until);
+        let (waiting, _client) = poll(2, until);
+        long_polls.park(abandoned, OWNER, until);
+        long_polls.park(waiting, OWNER, until);
+        for _ in 0..2 {
+            long_polls.remove_replaced(QUEUE);
+            assert_eq!((long_polls.len(), long_polls.len_of(OWNER)), (1, 1));
+        }
+        assert!(long_polls.grant(QUEUE).is_some());
     }
 
     #[tokio::test(crate = "seeded")]

@@ -13,9 +13,10 @@ use hikyaku_tasks::Mutex;
 use tokio::sync::Notify;
 
 use super::probe_budget::ProbeBudget;
-use super::probes::watch_partitions;
+use super::probes::{ProbeContext, watch_partitions};
 use super::reports::{REPORT_INTERVAL, Reporter};
 use super::wait_list::WaitList;
+use crate::limits::log_limit::LogLimit;
 use crate::metadata::cluster_view::ClusterView;
 use crate::router::Router;
 
@@ -83,11 +84,17 @@ impl WaitLists {
     }
 
     async fn run_probes(&self, router: &Router) {
+        let log_limit = LogLimit::default();
+        let context = ProbeContext {
+            router,
+            budget: &self.budget,
+            log_limit: &log_limit,
+        };
         let mut probes = FuturesUnordered::new();
         loop {
             let unprobed = std::mem::take(&mut self.state.lock().unprobed);
             for list in unprobed {
-                probes.push(watch_partitions(router, &self.budget, list));
+                probes.push(watch_partitions(context, list));
             }
             tokio::select! {
                 biased;

@@ -7,7 +7,8 @@ use futures_util::future::BoxFuture;
 use futures_util::future::join_all;
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueId, QueueOptions, QuietCounts};
-use tokio::time::{Instant, timeout};
+use hikyaku_raft::PeerError;
+use tokio::time::Instant;
 
 use super::{ATTEMPT_LIMIT, CallError, Router};
 
@@ -72,15 +73,19 @@ impl Router {
                 .map(|partition| self.counts_here(*partition, queue))
                 .collect();
         }
-        let request = wire::CountsRequest {
+        let request = || wire::CountsRequest {
             partition: partitions[0].0,
             queue: queue.0,
             by_group: false,
             partitions: partitions.iter().map(|partition| partition.0).collect(),
         };
-        // After the timeout, the request is sent without a permit. Otherwise one tenant's counts could hide another's messages.
-        let _permit = timeout(PEEK_LIMIT, self.count_permits.acquire(node)).await;
-        let Ok(response) = self.peers.queue_counts(node, request, PEEK_LIMIT).await else {
+        // Concurrent gRPC requests would permanently enlarge the buffers of their connection.
+        let mut response = self.peers.forward_counts(node, request(), PEEK_LIMIT).await;
+        if matches!(response, Err(PeerError::Failed { .. })) {
+            // The node runs a release before 0.24.0, or the stream has yet to reconnect.
+            response = self.peers.queue_counts(node, request(), PEEK_LIMIT).await;
+        }
+        let Ok(response) = response else {
             return Vec::new();
         };
         if response.partitions.is_empty() {

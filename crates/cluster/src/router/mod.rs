@@ -5,7 +5,6 @@
 //! waiting cannot help.
 
 mod attempt;
-mod count_permits;
 pub mod counts;
 mod error;
 mod in_flight;
@@ -14,6 +13,7 @@ pub mod leader_table;
 mod load;
 mod pages;
 pub mod peek;
+mod probe_batch;
 pub mod queue_numbers;
 mod read;
 mod request;
@@ -48,7 +48,6 @@ use crate::receive_guard::{ReceiveGuard, UnreadReceive, UnreadReceives};
 use crate::router::leader_table::GroupRoute;
 use crate::trace;
 use attempt::{Attempt, Found, find_room, local_attempt, remote_attempt};
-use count_permits::CountPermits;
 use in_flight::InFlight;
 use load::Load;
 
@@ -84,7 +83,6 @@ pub struct Router {
     load: Load,
     pub(crate) delays: Delays,
     in_flight: InFlight,
-    count_permits: CountPermits,
     /// The memory of the listener for clients. A node without one uses `unlimited`.
     body_memory: OnceLock<BodyMemory>,
     unlimited: BodyMemory,
@@ -101,7 +99,6 @@ impl Router {
         entropy: Arc<dyn Entropy>,
         budget: Duration,
         delays: Delays,
-        counts_per_node: usize,
     ) -> (Self, mpsc::Receiver<UnreadReceive>) {
         let (unread, waiting) = UnreadReceives::new();
         let router = Self {
@@ -115,7 +112,6 @@ impl Router {
             forecasts: Forecasts::default(),
             delays,
             in_flight: InFlight::default(),
-            count_permits: CountPermits::new(counts_per_node),
             body_memory: OnceLock::new(),
             unlimited: BodyMemory::unlimited(),
             dropped_log_limit: LogLimit::default(),

@@ -156,7 +156,7 @@ impl Metrics {
             counter hikyaku_messages_expired_total[reason]
                 "Messages that expired in the partitions that this node leads, by reason: retention or ttl." => node.expired_messages();
             counter hikyaku_peer_requests_total[kind]
-                "Requests sent to other nodes, apart from replication, by kind: forward (commands and probes for partitions) or rpc (all others)." => node.peer_requests();
+                "Requests sent to other nodes, apart from replication, by kind: forward (commands for partitions, and the probes and counts of receives) or rpc (all others)." => node.peer_requests();
         }
         self.messages.write(&mut page, node);
         topics::write(&mut page, delivery);

@@ -75,9 +75,12 @@ impl Link {
     pub fn not_answered(&self, answer: Answer) -> Unreachable<TypeConfig> {
         let what = match answer {
             Answer::Failure(failure) => failure.detail,
-            Answer::Append(_) | Answer::Vote(_) | Answer::Transfer(_) | Answer::Submitted(_) => {
-                "the response does not match the request".to_owned()
-            }
+            Answer::Append(_)
+            | Answer::Vote(_)
+            | Answer::Transfer(_)
+            | Answer::Submitted(_)
+            | Answer::ProbeBatch(_)
+            | Answer::Counts(_) => "the response does not match the request".to_owned(),
         };
         let text = format!(
             "replica {:x} on node {:016x}: {what}",

@@ -38,6 +38,12 @@ macro_rules! node_requests {
             /// Runs a receive that may wait.
             fn park(&self, request: wire::ParkRequest) -> BoxFuture<'_, wire::SubmitResponse>;
 
+            /// Waits until one of several partitions here has messages of a queue, or rejects its probe.
+            fn probe_batch(
+                &self,
+                request: wire::ProbeBatchRequest,
+            ) -> BoxFuture<'_, wire::ProbeBatchResponse>;
+
             /// Runs a control-plane command for node `sender`; this node should lead the metadata.
             fn control(
                 &self,
@@ -186,7 +192,7 @@ pub enum PeerError {
 }
 
 impl Peers {
-    /// The requests sent since the start: commands for partitions (`forward`), and the other [`NodeCalls`] (`rpc`).
+    /// The requests sent since the start: those on the forward streams (`forward`), and the other [`NodeCalls`] (`rpc`).
     pub fn requests_by_kind(&self) -> [(&'static str, u64); 2] {
         let sent = self.sent();
         [
@@ -219,7 +225,7 @@ impl Peers {
         request: wire::SubmitRequest,
         limit: Duration,
     ) -> Result<wire::SubmitResponse, PeerError> {
-        self.forwarded_within(node, limit, Content::Submit(request))
+        self.forwarded_within(node, limit, Content::Submit(request), submit_response)
             .await
     }
 
@@ -230,25 +236,55 @@ impl Peers {
         request: wire::ParkRequest,
         limit: Duration,
     ) -> Result<wire::SubmitResponse, PeerError> {
-        self.forwarded_within(node, limit, Content::Park(request))
+        self.forwarded_within(node, limit, Content::Park(request), submit_response)
             .await
     }
 
-    async fn forwarded_within(
+    /// Parks a batch of probes at `node`. Fails at once if the node runs a release before 0.24.0.
+    pub async fn probe_batch(
+        &self,
+        node: u64,
+        request: wire::ProbeBatchRequest,
+        limit: Duration,
+    ) -> Result<wire::ProbeBatchResponse, PeerError> {
+        let extract = |answer: Answer| match answer {
+            Answer::ProbeBatch(response) => Some(response),
+            _ => None,
+        };
+        self.forwarded_within(node, limit, Content::ProbeBatch(request), extract)
+            .await
+    }
+
+    /// Like [`Self::queue_counts`], on the forward stream. Fails at once if the node runs a release before 0.24.0.
+    pub async fn forward_counts(
+        &self,
+        node: u64,
+        request: wire::CountsRequest,
+        limit: Duration,
+    ) -> Result<wire::CountsResponse, PeerError> {
+        let limit = self.latency(node).extend(limit);
+        let extract = |answer: Answer| match answer {
+            Answer::Counts(response) => Some(response),
+            _ => None,
+        };
+        self.forwarded_within(node, limit, Content::Counts(request), extract)
+            .await
+    }
+
+    async fn forwarded_within<T>(
         &self,
         node: u64,
         limit: Duration,
         content: Content,
-    ) -> Result<wire::SubmitResponse, PeerError> {
+        extract: impl FnOnce(Answer) -> Option<T>,
+    ) -> Result<T, PeerError> {
         let failed = |message| PeerError::Failed { node, message };
         let stream = self.forward(node).ok_or(PeerError::Unknown(node))?;
         match tokio::time::timeout(limit, stream.call(content)).await {
             Ok(Ok(answered)) => match answered.answer {
-                Answer::Submitted(response) => Ok(response),
                 Answer::Failure(failure) => Err(failed(failure.detail)),
-                Answer::Append(_) | Answer::Vote(_) | Answer::Transfer(_) => {
-                    Err(failed("the response does not match the request".to_owned()))
-                }
+                answer => extract(answer)
+                    .ok_or_else(|| failed("the response does not match the request".to_owned())),
             },
             Ok(Err(lost)) => Err(failed(lost.to_string())),
             Err(_) => Err(PeerError::TimedOut(node)),
@@ -275,6 +311,13 @@ impl Peers {
     ) -> Result<T, PeerError> {
         let limit = self.latency(node).extend(limit);
         outcome(node, tokio::time::timeout(limit, call).await.ok())
+    }
+}
+
+fn submit_response(answer: Answer) -> Option<wire::SubmitResponse> {
+    match answer {
+        Answer::Submitted(response) => Some(response),
+        _ => None,
     }
 }
 

@@ -170,7 +170,7 @@ impl Conversation {
                     self.cancel(sequence);
                     continue;
                 }
-                Some(Content::Park(_)) => true,
+                Some(Content::Park(_) | Content::ProbeBatch(_)) => true,
                 _ => false,
             };
             if self.is_crowded(parks) {
@@ -214,7 +214,12 @@ impl Conversation {
         parked: bool,
     ) -> Option<wire::PeerRequest> {
         let sequence = request.sequence;
-        if !matches!(request.request, Some(Content::Submit(_) | Content::Park(_))) {
+        if !matches!(
+            request.request,
+            Some(
+                Content::Submit(_) | Content::Park(_) | Content::ProbeBatch(_) | Content::Counts(_)
+            )
+        ) {
             return Some(request);
         }
         let (abort, registration) = AbortHandle::new_pair();
@@ -261,6 +266,8 @@ async fn run(handler: HandlerSlot, request: wire::PeerRequest) -> Answer {
     match request.request {
         Some(Content::Submit(submit)) => Answer::Submitted(calls.submit(submit).await),
         Some(Content::Park(park)) => Answer::Submitted(calls.park(park).await),
+        Some(Content::ProbeBatch(batch)) => Answer::ProbeBatch(calls.probe_batch(batch).await),
+        Some(Content::Counts(counts)) => Answer::Counts(calls.queue_counts(counts).await),
         Some(
             Content::Append(_) | Content::Vote(_) | Content::Transfer(_) | Content::GivenUp(_),
         )
@@ -337,9 +344,11 @@ async fn put(directory: &Directory, request: wire::PeerRequest) -> Result<Answer
         }
         Content::Vote(vote) => Ok(Answer::Vote(put_vote(&core, vote).await?)),
         Content::Transfer(transfer) => Ok(Answer::Transfer(put_transfer(&core, transfer).await?)),
-        Content::Submit(_) | Content::Park(_) | Content::GivenUp(_) => {
-            Err(CodecError::Missing("a request to a replica").into())
-        }
+        Content::Submit(_)
+        | Content::Park(_)
+        | Content::ProbeBatch(_)
+        | Content::Counts(_)
+        | Content::GivenUp(_) => Err(CodecError::Missing("a request to a replica").into()),
     }
 }
 

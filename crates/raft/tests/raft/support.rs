@@ -138,6 +138,9 @@ impl NodeCalls for NoCalls {
             std::future::pending().await
         })
     }
+    fn probe_batch(&self, _: wire::ProbeBatchRequest) -> BoxFuture<'_, wire::ProbeBatchResponse> {
+        Box::pin(async { wire::ProbeBatchResponse::default() })
+    }
     fn queue_counts(&self, _: wire::CountsRequest) -> BoxFuture<'_, wire::CountsResponse> {
         Box::pin(async { wire::CountsResponse::default() })
     }

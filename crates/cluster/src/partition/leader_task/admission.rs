@@ -324,6 +324,7 @@ impl LeaderTask {
     fn admit_probe(&mut self, call: Call) {
         let now_ms = self.now_ms();
         let queue = call.command.queue;
+        self.long_polls.remove_replaced(queue);
         if self.group.with_machine(|machine| machine.0.is_gone(queue)) {
             call.answer(Reply::QueueGone, now_ms);
         } else if let Some(messages) = self.candidates(queue, now_ms) {

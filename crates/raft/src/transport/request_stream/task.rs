@@ -341,7 +341,13 @@ impl Conversation {
             {
                 (append.leader_time_ms, append.leader_day_ms) = (0, 0);
             }
-            Some(Content::Append(_) | Content::Submit(_) | Content::Park(_)) => {}
+            Some(
+                Content::Append(_)
+                | Content::Submit(_)
+                | Content::Park(_)
+                | Content::ProbeBatch(_)
+                | Content::Counts(_),
+            ) => {}
             Some(Content::Vote(_) | Content::Transfer(_) | Content::GivenUp(_)) | None => {
                 self.flush_at = Instant::now();
             }
