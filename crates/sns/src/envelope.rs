@@ -138,25 +138,29 @@ fn write_attributes(attributes: &MessageAttributes<'_>, out: &mut String) {
 
 /// Writes a JSON string. Unlike `serde_json`, it also escapes the two characters that the body of a queue cannot have.
 fn quote(text: &str, out: &mut String) {
-    let is_special =
-        |it: char| matches!(it, '\0'..='\u{1f}' | '"' | '\\' | '\u{fffe}' | '\u{ffff}');
+    // U+FFFE and U+FFFF begin with 0xEF. Each of these bytes begins a character.
+    let may_need_escape = |byte: u8| matches!(byte, 0..=0x1F | b'"' | b'\\' | 0xEF);
     out.push('"');
-    for piece in text.split_inclusive(is_special) {
-        let mut plain = piece.chars();
-        let Some(special) = plain.next_back().filter(|it| is_special(*it)) else {
-            out.push_str(piece);
-            break;
-        };
-        out.push_str(plain.as_str());
-        match special {
-            '"' | '\\' => out.extend(['\\', special]),
+    let mut rest = text;
+    while let Some(position) = rest.bytes().position(may_need_escape) {
+        let (plain, tail) = rest.split_at(position);
+        out.push_str(plain);
+        let mut characters = tail.chars();
+        match characters.next().expect("the byte begins a character") {
+            '"' => out.push_str("\\\""),
+            '\\' => out.push_str("\\\\"),
             '\n' => out.push_str("\\n"),
             '\r' => out.push_str("\\r"),
             '\t' => out.push_str("\\t"),
-            _ => write!(out, "\\u{:04X}", u32::from(special))
-                .expect("a String takes every character"),
+            special @ ('\0'..='\u{1f}' | '\u{fffe}' | '\u{ffff}') => {
+                write!(out, "\\u{:04X}", u32::from(special))
+                    .expect("a String takes every character");
+            }
+            ordinary => out.push(ordinary),
         }
+        rest = characters.as_str();
     }
+    out.push_str(rest);
     out.push('"');
 }
 
@@ -166,6 +170,13 @@ mod tests {
     use proptest::test_runner::Config;
 
     use super::*;
+
+    #[test]
+    fn only_special_characters_are_escaped() {
+        let mut quoted = String::new();
+        quote("a\"\\\n\r\t\0\u{1f} /é！\u{fffe}\u{ffff}😀", &mut quoted);
+        assert_eq!(quoted, r#""a\"\\\n\r\t\u0000\u001F /é！\uFFFE\uFFFF😀""#);
+    }
 
     proptest! {
         #![proptest_config(Config { failure_persistence: None, ..Config::default() })]
