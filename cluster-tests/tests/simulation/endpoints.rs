@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -15,11 +16,14 @@ use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::TokioIo;
+use tokio::time::sleep;
 
-/// The file descriptors that each node has for HTTP subscriptions.
+/// The file descriptors that a node usually has for HTTP subscriptions.
 pub const DESCRIPTORS: usize = 10;
 
 const PIPE_BYTES: usize = 16 << 10;
+
+const STALL_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// All endpoints of a run. Clones share them.
 #[derive(Clone, Debug, Default)]
@@ -32,6 +36,11 @@ pub enum Behaviour {
     Hangs,
     /// With a status that is not retried.
     Rejects,
+    /// With a status that is retried.
+    Fails,
+    RespondsAfter(Duration),
+    /// Responds with success once the endpoint has another behaviour.
+    Stalls,
 }
 
 #[derive(Debug)]
@@ -76,6 +85,16 @@ impl Endpoints {
         port
     }
 
+    /// Applies to later requests.
+    pub fn set_behaviour(&self, port: u16, behaviour: Behaviour) {
+        self.update(port, |endpoint| endpoint.behaviour = behaviour);
+    }
+
+    /// Removes and returns the bodies that were posted to an endpoint.
+    pub fn take_bodies(&self, port: u16) -> Vec<String> {
+        self.update(port, |endpoint| std::mem::take(&mut endpoint.bodies))
+    }
+
     /// The first body with this text that was posted to an endpoint.
     pub fn find(&self, port: u16, text: &str) -> Option<String> {
         let endpoints = self.lock();
@@ -97,7 +116,7 @@ impl Endpoints {
         counts
     }
 
-    /// How many requests wait for a response that will never come.
+    /// How many requests wait for a response.
     pub fn hanging(&self) -> usize {
         let endpoints = self.lock();
         let connections = endpoints
@@ -123,12 +142,21 @@ impl Endpoints {
                 .push(String::from_utf8_lossy(&body).into_owned());
             endpoint.behaviour
         });
-        if is_notification && behaviour == Behaviour::Hangs {
-            std::future::pending::<()>().await;
-        }
         let mut response = Response::default();
-        if is_notification && behaviour == Behaviour::Rejects {
-            *response.status_mut() = StatusCode::BAD_REQUEST;
+        if !is_notification {
+            return Ok(response);
+        }
+        match behaviour {
+            Behaviour::Responds => {}
+            Behaviour::Hangs => std::future::pending::<()>().await,
+            Behaviour::Rejects => *response.status_mut() = StatusCode::BAD_REQUEST,
+            Behaviour::Fails => *response.status_mut() = StatusCode::SERVICE_UNAVAILABLE,
+            Behaviour::RespondsAfter(delay) => sleep(delay).await,
+            Behaviour::Stalls => {
+                while self.update(port, |endpoint| endpoint.behaviour) == Behaviour::Stalls {
+                    sleep(STALL_CHECK_INTERVAL).await;
+                }
+            }
         }
         Ok(response)
     }

@@ -249,6 +249,8 @@ const CASES: &[Case] = cases! {
         limits::steady::slower_disks;
     "long::scenario_limits_ticks_arrive_once_and_wait_during_a_suspension" =>
         limits::ticks::run;
+    "long::scenario_limits_slow_commits_cost_a_webhook_no_throughput_or_attempts" =>
+        limits::webhooks::run;
     "long::scenario_limits_on_requests_and_connections_outlast_a_router_and_a_leader" =>
         limits::rates::run;
     "long::scenario_limits_hold_after_random_operations" =>

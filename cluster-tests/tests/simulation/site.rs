@@ -55,6 +55,8 @@ pub struct Topology {
     pub encrypts: bool,
     /// Whether tasks may fail. Otherwise that fails the run.
     pub injects_panics: bool,
+    /// The file descriptors that each node has for HTTP subscriptions.
+    pub webhook_descriptors: usize,
 }
 
 /// Shared by all machines of a run.
@@ -94,6 +96,7 @@ impl Topology {
         requires_signatures: false,
         encrypts: false,
         injects_panics: false,
+        webhook_descriptors: DESCRIPTORS,
     };
 
     pub const FIVE_REPLICAS: Self = Self {
@@ -207,7 +210,7 @@ fn shared_config(topology: Topology, sealing_key: &Path) -> Config {
     }
     config.auth.sealing_key_file = topology.encrypts.then(|| sealing_key.to_owned());
     config.topics.allowed_networks = vec!["127.0.0.0/8".parse().expect("a valid network")];
-    config.topics.webhook_descriptors = DESCRIPTORS;
+    config.topics.webhook_descriptors = topology.webhook_descriptors;
     config
 }
 

@@ -26,6 +26,13 @@ use crate::site::{Site, Topology};
 use crate::tenants::Load;
 use crate::{access_keys, replicas};
 
+pub const TOPOLOGY: Topology = Topology {
+    requires_signatures: true,
+    // Many deliveries at once share an entry.
+    entry_bytes: 64 << 10,
+    ..Topology::THREE_REPLICAS.with_small_messages()
+};
+
 /// Longer than nodes use the stored bytes that leaders have reported.
 pub const QUOTA_REFRESH: Duration = Duration::from_millis(2_200);
 
@@ -70,12 +77,16 @@ pub fn run_prepared(
     workloads: &'static [Workload],
     prepare: impl FnOnce(&Driver),
 ) -> Outcome {
-    let topology = Topology {
-        requires_signatures: true,
-        // Many deliveries at once share an entry.
-        entry_bytes: 64 << 10,
-        ..Topology::THREE_REPLICAS.with_small_messages()
-    };
+    run_on(seed, TOPOLOGY, workloads, prepare)
+}
+
+/// Like [`run_prepared`], on a variant of [`TOPOLOGY`].
+pub fn run_on(
+    seed: u64,
+    topology: Topology,
+    workloads: &'static [Workload],
+    prepare: impl FnOnce(&Driver),
+) -> Outcome {
     let mut cluster = Driver::new(seed, topology);
     cluster.site.tenants.set_load(Load::Idle);
     prepare(&cluster);

@@ -7,6 +7,7 @@
 //! [`random`] checks the first two after random operations, and [`ticks`] the schedules of an active and a suspended tenant.
 //! [`rates`] checks the limits on requests and connections, and [`throughput`] what a nearly idle tenant costs a busy one.
 //! [`steady`] checks the protection of a steady tenant.
+//! [`webhooks`] checks the throughput and the attempts of an HTTP subscription.
 
 pub mod charges;
 pub mod consumption;
@@ -19,3 +20,4 @@ pub mod steady;
 mod tenant;
 pub mod throughput;
 pub mod ticks;
+pub mod webhooks;

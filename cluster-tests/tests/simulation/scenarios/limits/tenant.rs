@@ -59,7 +59,7 @@ pub enum Format {
 /// A confirmed HTTP subscription.
 pub struct Webhook {
     pub arn: String,
-    port: u16,
+    pub port: u16,
 }
 
 impl<'a> Tenant<'a> {
@@ -362,7 +362,7 @@ impl<'a> Tenant<'a> {
         format!("arn:aws:{service}:{REGION}:{}:{name}", self.id)
     }
 
-    fn form(&self, action: &str, topic: &str) -> Form {
+    pub fn form(&self, action: &str, topic: &str) -> Form {
         Form::new(action).with("TopicArn", &self.arn("sns", topic))
     }
 
@@ -371,7 +371,7 @@ impl<'a> Tenant<'a> {
         Ok(serde_json::from_slice(&response).unwrap_or_default())
     }
 
-    async fn sns(&self, form: Form) -> Result<String, CallError> {
+    pub async fn sns(&self, form: Form) -> Result<String, CallError> {
         let response = self.call(None, form.into()).await?;
         Ok(String::from_utf8_lossy(&response).into_owned())
     }
