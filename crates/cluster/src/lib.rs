@@ -48,8 +48,8 @@ pub use api::encryption::ChangeKeysError;
 pub use api::inspection::{Page, Position};
 pub use api::key_check::KeyCheck;
 pub use api::messages::{
-    GuardedMessages, HandleError, Outgoing, ReceiveError, ReceiveRequest, Received, Redriven,
-    SendFailure,
+    GuardedMessages, HandleError, Outgoing, Prefetched, ReceiveError, ReceiveRequest, Received,
+    Redriven, SendFailure,
 };
 pub use api::operating::OperateError;
 pub use api::queues::ControlError;

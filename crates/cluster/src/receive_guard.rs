@@ -7,7 +7,7 @@ use std::fmt::Display;
 use std::sync::Arc;
 
 use hikyaku_metadata::TenantId;
-use hikyaku_queue::{FormatLevel, Name, PartitionId, QueueId, RequestId};
+use hikyaku_queue::{FormatLevel, Name, PartitionId, QueueId, ReceiptHandle, RequestId};
 use tokio::sync::mpsc;
 use tokio::time::Instant;
 
@@ -58,6 +58,27 @@ impl ReceiveGuard {
     /// Lets the receive count, because its consumer has the messages.
     pub fn confirm(mut self) {
         self.receive = None;
+    }
+
+    /// Lets the receive count, except for these messages. They return only if the receive was answered once.
+    pub(crate) fn confirm_except(mut self, unread: &[ReceiptHandle]) {
+        if let Some(receive) = &mut self.receive {
+            receive.deliveries = unread
+                .iter()
+                .filter(|handle| handle.partition == receive.partition)
+                .map(|handle| (handle.name, handle.receive_number))
+                .collect();
+            if receive.deliveries.is_empty() {
+                self.confirm();
+            }
+        }
+    }
+
+    /// When the partition forgets the receive.
+    pub(crate) fn returnable_until(&self) -> Option<Instant> {
+        self.receive
+            .as_ref()
+            .map(|receive| receive.returnable_until)
     }
 
     /// Records that the partition may take nothing back.

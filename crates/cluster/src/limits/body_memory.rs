@@ -45,6 +45,8 @@ pub struct BodyMemory {
     holder: Option<BodyHolder>,
     /// The most bytes of bodies in one response of a partition.
     response_bytes_max: usize,
+    /// Whether a response may exceed that limit if its sizes were underestimated.
+    is_limit_soft: bool,
 }
 
 /// A tenant as the holder of a share.
@@ -188,6 +190,7 @@ impl BodyMemory {
             budget,
             holder: None,
             response_bytes_max: usize::MAX,
+            is_limit_soft: false,
         }
     }
 
@@ -215,6 +218,23 @@ impl BodyMemory {
 
     pub(crate) const fn response_bytes_max(&self) -> usize {
         self.response_bytes_max
+    }
+
+    /// The same budget, with a limit that applies only to the estimated size of a response.
+    pub(crate) fn with_soft_limit(self, bytes: usize) -> Self {
+        Self {
+            is_limit_soft: true,
+            ..self.at_most(bytes)
+        }
+    }
+
+    /// The size at which a leader ends a response, and returns the remaining messages.
+    pub(crate) const fn hard_limit_bytes(&self) -> usize {
+        if self.is_limit_soft {
+            usize::MAX
+        } else {
+            self.response_bytes_max
+        }
     }
 
     /// For a node that serves no clients.

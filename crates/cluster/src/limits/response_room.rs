@@ -84,14 +84,14 @@ impl ResponseRoom {
     /// Makes a function that counts each body of a response in turn, or ends the response before that body.
     ///
     /// With a byte limit, lack of memory does not split a response, although the sizes were estimates. Only
-    /// [`BodyMemory::response_bytes_max`] is exact.
+    /// [`BodyMemory::hard_limit_bytes`] is exact.
     pub(crate) fn admission(
         &self,
         memory: &BodyMemory,
     ) -> impl FnMut(usize) -> Option<BodyPermit> + Send + use<> {
         let room = self.clone();
         let permits = memory.receive_permits();
-        let mut bytes_left = memory.response_bytes_max();
+        let mut bytes_left = memory.hard_limit_bytes();
         let mut is_admitted = self.is_guaranteed();
         move |bytes| {
             bytes_left = bytes_left.checked_sub(bytes)?;

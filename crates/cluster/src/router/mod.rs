@@ -445,7 +445,7 @@ fn pass_on(guard: ReceiveGuard, found: &mut Result<Found, CallError>, no_effect:
 
 /// The size at which a leader must end the response to a receive. Zero means any size.
 fn offered_bytes(request: &Request, memory: &BodyMemory) -> usize {
-    let bytes_max = memory.response_bytes_max();
+    let bytes_max = memory.hard_limit_bytes();
     if !is_receive(&request.operation) {
         0
     } else if request.room.limit.is_some() {

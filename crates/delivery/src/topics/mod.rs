@@ -76,6 +76,8 @@ pub struct Delivery {
     /// Posts to HTTP subscriptions.
     pub client: Client,
     pub(crate) webhook_budget: Budget,
+    /// Has a slot for each receive whose messages wait for a request.
+    pub(crate) prefetch_budget: Budget,
 }
 
 /// The settings of topics and their deliveries.
@@ -152,6 +154,10 @@ impl Delivery {
             client: Client::new(config.allowed_networks.clone(), config.webhooks)
                 .with_dialer(Arc::clone(&config.ports.dialer)),
             webhook_budget: Budget::new(config.webhooks.requests(), config.webhooks.body_bytes),
+            prefetch_budget: Budget::new(
+                config.webhooks.requests(),
+                config.webhooks.prefetch_bytes(),
+            ),
             config: config.clone(),
         }
     }

@@ -35,6 +35,11 @@ impl WebhookConfig {
         self.descriptors.saturating_sub(others).max(1)
     }
 
+    /// The memory for prefetched messages, in addition to `body_bytes`.
+    pub(crate) fn prefetch_bytes(self) -> usize {
+        self.body_bytes / 2
+    }
+
     pub(super) fn idle_connections(self) -> usize {
         (self.descriptors / 7).min(IDLE_CONNECTIONS_MAX)
     }

@@ -52,6 +52,8 @@ pub(super) struct Pusher {
     /// The number of its [`RequestPermit`]s.
     in_progress: watch::Sender<usize>,
     is_slow: AtomicBool,
+    /// The moving average of the duration of a request. It starts high, so an endpoint has to prove its speed.
+    request_time: Mutex<Duration>,
     /// Why the latest attempt failed, if it did.
     last_failure: Mutex<Option<String>>,
     unreported: Mutex<Report>,
@@ -93,6 +95,7 @@ impl Pusher {
             origin: endpoint.map(|endpoint| endpoint.origin).unwrap_or_default(),
             in_progress: watch::Sender::new(0),
             is_slow: AtomicBool::new(false),
+            request_time: Mutex::new(SLOW_ATTEMPT),
             last_failure: Mutex::default(),
             unreported: Mutex::new(Report::new(key.id)),
             has_outcome: Notify::new(),
@@ -231,10 +234,16 @@ impl Pusher {
             .client
             .post(claim, &endpoint, &headers, body)
             .await;
-        self.is_slow
-            .store(started.elapsed() >= SLOW_ATTEMPT, Ordering::Relaxed);
+        self.note_request_time(started.elapsed());
         *self.last_failure() = posted.as_ref().err().map(|error| error.reason.clone());
         posted
+    }
+
+    fn note_request_time(&self, elapsed: Duration) {
+        self.is_slow
+            .store(elapsed >= SLOW_ATTEMPT, Ordering::Relaxed);
+        let mut average = self.request_time.lock();
+        *average = (*average * 7 + elapsed) / 8;
     }
 
     /// Whether the message is now in the dead-letter queue; `None` if that has to be tried again.

@@ -30,11 +30,12 @@ impl Node {
         interruption: impl Future<Output = ()>,
     ) -> Result<GuardedMessages, ReceiveError> {
         let bytes_max = response_bytes_max(&request);
+        let memory = self.body_memory_of(queue.tenant).at_most(bytes_max);
         let receive = async {
             tokio::select! {
                 // Messages that have arrived are delivered even while the server stops.
                 biased;
-                received = self.receive_guarded(queue, request, bytes_max) => {
+                received = self.receive_guarded(queue, request, &memory) => {
                     if !received.as_ref().is_ok_and(|received| received.messages.is_empty()) {
                         return received;
                     }

@@ -4,6 +4,7 @@ mod empty_receive;
 mod long_poll;
 mod partition_receive;
 mod pending_receive;
+mod prefetch;
 mod receipt_handles;
 mod receive;
 mod receive_attempts;
@@ -23,6 +24,8 @@ use crate::limits::body_memory::BodyPermit;
 use crate::node::Node;
 use crate::receive_guard::ReceiveGuard;
 use crate::router::{CallError, Request};
+
+pub use prefetch::Prefetched;
 
 /// A message to send.
 #[derive(Clone, Debug)]

@@ -91,7 +91,8 @@ impl Node {
         request: ReceiveRequest,
         bytes_max: usize,
     ) -> Result<Vec<Received>, ReceiveError> {
-        self.receive_guarded(queue, request, bytes_max)
+        let memory = self.body_memory_of(queue.tenant).at_most(bytes_max);
+        self.receive_guarded(queue, request, &memory)
             .await
             .map(GuardedMessages::confirm)
     }
@@ -100,12 +101,12 @@ impl Node {
         &self,
         queue: &QueueRecord,
         request: ReceiveRequest,
-        bytes_max: usize,
+        memory: &BodyMemory,
     ) -> Result<GuardedMessages, ReceiveError> {
         let sealer = self.catalogue().sealer().ok_or(UNFOUNDED)?;
         let keys = &self.view().keys;
         keys.prepare(queue.tenant).await.map_err(CallError::from)?;
-        let delivered = self.take(queue, &request, bytes_max).await?;
+        let delivered = self.take(queue, &request, memory).await?;
         let mut guards = Vec::new();
         let received = delivered.into_iter().map(|delivered| {
             guards.extend(delivered.guard.map(|guard| *guard));
@@ -138,10 +139,9 @@ impl Node {
         &self,
         queue: &QueueRecord,
         request: &ReceiveRequest,
-        bytes_max: usize,
+        memory: &BodyMemory,
     ) -> Result<Vec<Delivered>, ReceiveError> {
         let until = Instant::now() + extend_to_tick(request.wait, request.wait / TICKS_PER_WAIT);
-        let memory = self.body_memory_of(queue.tenant).at_most(bytes_max);
         let mut newer: Option<Arc<QueueRecord>> = None;
         loop {
             let descriptor = &newer.as_deref().unwrap_or(queue).descriptor;
@@ -151,7 +151,7 @@ impl Node {
                 queue: descriptor,
                 request,
                 until,
-                memory: &memory,
+                memory,
             };
             tokio::select! {
                 // Messages that were handed out are returned even if the partitions change at that moment.

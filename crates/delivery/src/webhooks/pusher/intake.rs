@@ -1,7 +1,9 @@
 //! Decides when a pusher takes messages from its buffer.
 //!
 //! A receive counts as an attempt, so it comes last: once there is a message, the tenant is active, and the budget has
-//! granted a slot. An idle or waiting subscription holds no descriptor and no body.
+//! granted a slot. An idle or waiting subscription holds no descriptor and no body. Only a prefetch receives earlier.
+
+mod prefetch;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -49,11 +51,15 @@ const REQUEST_COST_BYTES: usize = 8 << 10;
 /// How long a wait for the budget lasts before it is recorded as the subscription's last error.
 const REPORT_AFTER: Duration = Duration::from_secs(1);
 
+/// The measurements that size the receives of a prefetch.
+#[derive(Clone, Copy)]
+struct LastReceive {
+    duration: Duration,
+    /// The size of its largest message.
+    largest_bytes: usize,
+}
+
 impl Pusher {
-    #[allow(
-        clippy::disallowed_methods,
-        reason = "each task makes one attempt, and its panic is reported"
-    )]
     pub(super) async fn receive_all(self: Arc<Self>) {
         let mut deliveries = JoinSet::new();
         let (mut reserved_bytes, mut next_at) = (RESERVED_BYTES_MIN, Instant::now());
@@ -61,12 +67,7 @@ impl Pusher {
         let mut cost_bytes = REQUEST_COST_BYTES;
         let mut has_backlog = false;
         loop {
-            while let Some(ended) = deliveries.try_join_next() {
-                if ended.is_err() {
-                    // The message returns after its visibility timeout.
-                    self.node.supervisor().report_restart("webhook");
-                }
-            }
+            self.reap(&mut deliveries);
             sleep_until(next_at).await;
             match self.node.wait_for_message(&self.buffer, PROBE_WAIT).await {
                 Ok(true) => {}
@@ -115,20 +116,52 @@ impl Pusher {
             let mut permits = permits.into_iter();
             let mut batch: Vec<_> = received.into_iter().zip(permits.by_ref()).collect();
             batch.sort_by_key(|(message, _)| message.permit.bytes() <= reserved_bytes);
-            for (mut message, mut permit) in batch {
-                // The messages of a receive share their memory, and a request that hangs must hold only its own.
-                message.body = message.body.to_vec().into();
-                message.permit = message.permit.memory().count(message.permit.bytes());
-                permit.slot.resize(message.permit.bytes());
-                deliveries.spawn(Arc::clone(&self).deliver(message, permit));
+            let is_busy = has_backlog && batch.len() > 1;
+            for (message, permit) in batch {
+                self.start(&mut deliveries, message, permit);
             }
             reserved_bytes = reservation_for(largest);
+            let last = LastReceive {
+                duration: began.elapsed(),
+                largest_bytes: largest,
+            };
+            if is_busy {
+                // Boxed, because it would enlarge the future of every idle subscription.
+                Box::pin(self.prefetch(&mut deliveries, last)).await;
+            }
             if uses_most_permits {
                 // A receive for the first free permit would spend a whole commit on one message.
-                let limit = began.elapsed().min(GATHERING_MAX);
+                let limit = last.duration.min(GATHERING_MAX);
                 timeout(limit, self.wait_for_fewer_requests_than(REQUESTS_MAX / 4))
                     .await
                     .ok();
+            }
+        }
+    }
+
+    #[allow(
+        clippy::disallowed_methods,
+        reason = "each task makes one attempt, and its panic is reported"
+    )]
+    fn start(
+        self: &Arc<Self>,
+        deliveries: &mut JoinSet<()>,
+        mut message: Received,
+        mut permit: RequestPermit,
+    ) {
+        // The messages of a receive share their memory, and a request that hangs must hold only its own.
+        message.body = message.body.to_vec().into();
+        message.permit = message.permit.memory().count(message.permit.bytes());
+        permit.slot.resize(message.permit.bytes());
+        deliveries.spawn(Arc::clone(self).deliver(message, permit));
+    }
+
+    /// Removes the tasks that have ended.
+    fn reap(&self, deliveries: &mut JoinSet<()>) {
+        while let Some(ended) = deliveries.try_join_next() {
+            if ended.is_err() {
+                // The message returns after its visibility timeout.
+                self.node.supervisor().report_restart("webhook");
             }
         }
     }
@@ -151,15 +184,8 @@ impl Pusher {
         if !self.is_active() {
             return Ok(Vec::new());
         }
-        let request = ReceiveRequest {
-            max: count as u16,
-            visibility_timeout_ms: Some(VISIBILITY_TIMEOUT_MS),
-            attempt_id: None,
-            wait: Duration::ZERO,
-            consumer: None,
-        };
         self.node
-            .receive_at_most(&self.buffer, request, bytes_max)
+            .receive_at_most(&self.buffer, request_for(count), bytes_max)
             .await
     }
 
@@ -199,18 +225,19 @@ impl Pusher {
         let batch = batch.min(REQUESTS_MAX - self.requests());
         let budget = &self.delivery.webhook_budget;
         let additional = std::iter::from_fn(|| budget.try_acquire(self.claim(true), bytes));
-        let permit = |slot| {
-            self.in_progress.send_modify(|count| *count += 1);
-            RequestPermit {
-                slot,
-                in_progress: self.in_progress.clone(),
-            }
-        };
         std::iter::once(first)
             .chain(additional)
             .take(batch)
-            .map(permit)
+            .map(|slot| self.permit(slot))
             .collect()
+    }
+
+    fn permit(&self, slot: Slot) -> RequestPermit {
+        self.in_progress.send_modify(|count| *count += 1);
+        RequestPermit {
+            slot,
+            in_progress: self.in_progress.clone(),
+        }
     }
 
     /// An additional request becomes a first one when the others have ended.
@@ -252,6 +279,16 @@ impl Pusher {
     /// The throttle policy's limit, in requests per second.
     fn rate(&self) -> Option<u32> {
         self.settings()?.policy.max_receives_per_second()
+    }
+}
+
+fn request_for(count: usize) -> ReceiveRequest {
+    ReceiveRequest {
+        max: count as u16,
+        visibility_timeout_ms: Some(VISIBILITY_TIMEOUT_MS),
+        attempt_id: None,
+        wait: Duration::ZERO,
+        consumer: None,
     }
 }
 
