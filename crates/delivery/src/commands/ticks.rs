@@ -7,11 +7,12 @@ use hikyaku_cluster::CallError;
 use hikyaku_metadata::{QueueRecord, TenantState};
 use hikyaku_queue::{PartitionId, TimerQuery};
 
+use super::emit::EMIT_BODIES_MAX;
 use super::timers::{StoredTimer, up_to_bytes};
 use crate::Delivery;
 
-/// About the most bytes of definitions in a page, and of payloads and routes in its command.
-const PAGE_BYTES: usize = 256 << 10;
+/// About the most bytes of definitions that are read for one command, and of its payloads and routes.
+const COMMAND_BYTES: usize = 256 << 10;
 
 /// A bus or schedule group that has due ticks in one partition.
 #[derive(Clone, Debug)]
@@ -33,6 +34,8 @@ pub struct DuePage {
     pub now_ms: u64,
     /// The bytes from which a command takes no further tick.
     pub command_bytes: usize,
+    /// The most commands that the page is meant for.
+    pub commands: usize,
 }
 
 /// What this process has seen of ticks.
@@ -94,17 +97,19 @@ impl Delivery {
         else {
             return Ok(DuePage::default());
         };
-        let command_bytes = PAGE_BYTES.min(self.node.peers().batch_bytes());
+        let command_bytes = COMMAND_BYTES.min(self.node.peers().batch_bytes());
+        let commands = max.div_ceil(EMIT_BODIES_MAX);
         let queue = source.descriptor.id;
         let timers = handle.group().with_machine(|machine| {
             let due = machine.0.due_ticks(queue, now_ms).take(max);
-            up_to_bytes(due, command_bytes)
+            up_to_bytes(due, commands * command_bytes)
         });
         let timers = self.with_definitions(partition, timers).await?;
         Ok(DuePage {
             timers,
             now_ms,
             command_bytes,
+            commands,
         })
     }
 

@@ -1,4 +1,4 @@
-//! Turns a page of due timers into the events of one command.
+//! Turns due timers into the events of one command.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -41,7 +41,7 @@ const COPY_DELAY_MAX: Duration = Duration::from_millis(POSTPONEMENT_MIN_MS);
 /// expires, which is after 60 s at the earliest.
 const OVERDUE_MS: u64 = 50_000;
 
-/// The first ticks of a page; never empty.
+/// Consecutive ticks of a page; never empty.
 #[derive(Default)]
 pub(super) struct Batch<'a> {
     /// Each tick with the room for its copies.
@@ -79,12 +79,13 @@ struct Resolver<'a> {
 }
 
 impl<'a> Batch<'a> {
-    /// Takes ticks while the command has room. One that cannot fire is postponed, so that it blocks no other, unless it
-    /// waits for the metadata.
+    /// Takes ticks from position `first` while the command has room. One that cannot fire is postponed, so that it blocks
+    /// no other, unless it waits for the metadata.
     pub async fn of(
         delivery: &'a Delivery,
         source: &QueueRecord,
         page: &DuePage,
+        first: usize,
     ) -> Result<Self, Stall> {
         let node = &*delivery.node;
         let routing_cost = AtomicUsize::new(0);
@@ -94,7 +95,7 @@ impl<'a> Batch<'a> {
             is_current: None,
         };
         let mut batch = Self::default();
-        for stored in &page.timers {
+        for stored in &page.timers[first..] {
             let timer = &stored.timer;
             let due = timer.next.expect("a due timer has a tick");
             let (tick_ms, mut skipped) = (due.at_ms, 0);

@@ -1,10 +1,13 @@
-//! Fires the due ticks of one bus or schedule group in one partition, a batch at a time.
+//! Fires the due ticks of one bus or schedule group in one partition, a page at a time.
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use crate::Allowances;
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use hikyaku_cluster::extension::{Job, JobLimits, Step};
 use hikyaku_metadata::{GroupKey, QueueRecord, TenantId};
 use hikyaku_queue::{Emit, EmitError, PartitionId, QueueId, Report, SubscriptionId};
@@ -20,6 +23,16 @@ pub const FIRING_STATUS: SubscriptionId = SubscriptionId([0; 16]);
 /// The longest pause during a stall, and that of a tenant whose copies are far ahead of their pace.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
+/// The most commands of one step. Together they fill the largest batch of the relay.
+const STEP_COMMANDS_MAX: usize = 6;
+
+/// What a stored batch requires of its job.
+struct Stored {
+    pause: Duration,
+    /// Why some ticks are delayed.
+    delay_reason: Option<String>,
+}
+
 /// Runs until no tick is due, the source is held, or another node leads the partition.
 #[derive(Clone)]
 pub(super) struct TickJob {
@@ -34,7 +47,7 @@ pub(super) struct TickJob {
 impl Job for TickJob {
     const NAME: &'static str = "tick";
     const LIMITS: JobLimits = JobLimits {
-        items: EMIT_BODIES_MAX,
+        items: STEP_COMMANDS_MAX * EMIT_BODIES_MAX,
         contended_items: PACED_BATCH_MAX,
         item_bytes: 4 << 10,
         tenant_steps: 2,
@@ -93,12 +106,48 @@ impl TickJob {
         source.filter(|source| self.delivery.fires_ticks_of(source))
     }
 
+    /// Resolves each batch while the earlier ones are stored, so that a step waits for about one commit.
     async fn fire(&self, count: usize) -> Result<Step, Stall> {
-        let (node, delivery) = (&*self.delivery.node, &*self.delivery);
+        let delivery = &*self.delivery;
         // It may have changed during the wait for the turn.
         let source = self.current_source().ok_or(Stall::Outdated)?;
         let page = delivery.read_due(&source, self.partition, count).await?;
-        let mut batch = Batch::of(delivery, &source, &page).await?;
+        let mut storing = FuturesUnordered::new();
+        let mut results = Vec::new();
+        let mut position = 0;
+        for _ in 0..page.commands {
+            let mut resolving = pin!(Batch::of(delivery, &source, &page, position));
+            let resolved = loop {
+                tokio::select! {
+                    biased;
+                    Some(result) = storing.next() => results.push(result),
+                    resolved = &mut resolving => break resolved,
+                }
+            };
+            match resolved {
+                Ok(batch) => {
+                    position += batch.command.events.len();
+                    storing.push(self.store(&source, batch));
+                }
+                Err(stall) => {
+                    results.push(Err(stall));
+                    break;
+                }
+            }
+            if position == page.timers.len() {
+                break;
+            }
+        }
+        while let Some(result) = storing.next().await {
+            results.push(result);
+        }
+        let stored = results.into_iter().reduce(merge).ok_or(Stall::Outdated)??;
+        Ok(Step::Progress(stored.pause, stored.delay_reason))
+    }
+
+    async fn store(&self, source: &QueueRecord, mut batch: Batch<'_>) -> Result<Stored, Stall> {
+        let delivery = &*self.delivery;
+        let node = &*delivery.node;
         let emit = Emit {
             events: batch.command.events,
             backlog_max: self.delivery.config.backlog_messages,
@@ -107,7 +156,7 @@ impl TickJob {
         };
         let results = match self
             .delivery
-            .emit(&source, self.partition, (emit, batch.command.bodies), false)
+            .emit(source, self.partition, (emit, batch.command.bodies), false)
             .await
             .inspect_err(|error| {
                 batch
@@ -158,6 +207,20 @@ impl TickJob {
         let reason = batch
             .postponement
             .or_else(|| full.map(|error| error.to_string()));
-        Ok(Step::Progress(pause.unwrap_or(PAUSE_MAX), reason))
+        Ok(Stored {
+            pause: pause.unwrap_or(PAUSE_MAX),
+            delay_reason: reason,
+        })
+    }
+}
+
+/// A step has progressed if any batch was stored. The next step meets a lasting stall again.
+fn merge(first: Result<Stored, Stall>, second: Result<Stored, Stall>) -> Result<Stored, Stall> {
+    match (first, second) {
+        (Ok(first), Ok(second)) => Ok(Stored {
+            pause: first.pause.max(second.pause),
+            delay_reason: first.delay_reason.or(second.delay_reason),
+        }),
+        (first, second) => first.or(second),
     }
 }

@@ -342,6 +342,22 @@ async fn unreadable_definitions_are_postponed_and_block_no_other() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_burst_of_several_commands_fires_each_tick_once() {
+    const BURST: usize = 600;
+    let fixture = Fixture::start().await;
+    let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
+    let at_ms = group.in_seconds(5);
+    group.put_many(BURST, &group.once(at_ms)).await;
+    group.sleep_until(at_ms + 3_000).await;
+    let request = json!({ "QueueUrl": QUEUE, "AttributeNames": ["All"] });
+    let counts = fixture.operate(ALICE, "GetQueueAttributes", request).await;
+    assert_eq!(
+        counts["Attributes"]["ApproximateNumberOfMessages"],
+        BURST.to_string()
+    );
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_later_tick_of_another_tenant_overtakes_a_burst() {
     const BURST: usize = 2_000;
     let fixture = Fixture::start().await;
