@@ -92,6 +92,11 @@ impl Pacing {
         self.entries == 0 && self.delay_until.is_none_or(|until| now >= until)
     }
 
+    /// How long a commit takes without load.
+    pub fn commit_time(&self) -> Duration {
+        self.commit_time
+    }
+
     /// When a backlog that is not due becomes so, unless it waits for an entry to complete.
     pub fn deadline(&self) -> Option<Instant> {
         self.delay_until.filter(|_| self.entries == 0)

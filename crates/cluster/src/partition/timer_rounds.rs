@@ -1,7 +1,8 @@
 //! Paces the commands that run the timers of queues.
 //!
 //! They are proposed in rounds, one command for each queue that is due. A round starts when the previous one is applied, so
-//! a million messages that are due at once take turns with other commands.
+//! a million messages that are due at once take turns with other commands. While commits are slow, a backlog gets several
+//! commands in a round.
 
 use std::time::Duration;
 
@@ -11,6 +12,9 @@ use tokio::time::Instant;
 const PAUSE: Duration = Duration::from_millis(25);
 /// When a round whose commands were lost counts as over.
 const ROUND_LIMIT: Duration = Duration::from_secs(1);
+/// A backlog gets one command for each such part of a commit's duration. A command takes about 1 ms, so a round delays
+/// other commands by a quarter of a commit.
+const COMMAND_INTERVAL: Duration = Duration::from_millis(4);
 
 /// See the module.
 #[derive(Default)]
@@ -24,6 +28,14 @@ pub struct TimerRounds {
 }
 
 impl TimerRounds {
+    /// How many commands the next round has if so many queues are due.
+    pub fn commands_for(&self, queues: usize, commit_time: Duration) -> usize {
+        if queues == 0 || !self.has_more {
+            return queues;
+        }
+        queues.max(commit_time.div_duration_f64(COMMAND_INTERVAL) as usize)
+    }
+
     /// Starts a round of this many commands.
     pub fn start(&mut self, commands: usize, now: Instant) {
         (self.outstanding, self.has_more) = (commands, false);
@@ -37,5 +49,23 @@ impl TimerRounds {
         if self.outstanding == 0 {
             self.not_before = (!self.has_more).then_some(now + PAUSE);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_a_backlog_with_slow_commits_gets_more_commands() {
+        let now = Instant::now();
+        let slow = Duration::from_millis(42);
+        let mut rounds = TimerRounds::default();
+        assert_eq!(rounds.commands_for(1, slow), 1);
+        rounds.start(1, now);
+        rounds.applied(true, now);
+        assert_eq!(rounds.commands_for(1, Duration::from_millis(2)), 1);
+        let commands = [0, 1, 20].map(|queues| rounds.commands_for(queues, slow));
+        assert_eq!(commands, [0, 10, 20]);
     }
 }

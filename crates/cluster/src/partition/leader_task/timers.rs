@@ -52,8 +52,12 @@ impl LeaderTask {
             self.timers.next_ms = machine.0.next_timer(time.day_offset_ms);
             machine.0.due_timers(time.now_ms, time.day_offset_ms, room)
         });
-        self.timers.start(due.len(), now);
-        for queue in due {
+        let wanted = self
+            .timers
+            .commands_for(due.len(), self.pacing.commit_time());
+        let commands = wanted.min(self.free_places());
+        self.timers.start(commands, now);
+        for queue in due.into_iter().cycle().take(commands) {
             self.enqueue(own_call(self.own_command(queue, Operation::RunTimers)));
         }
     }
