@@ -43,11 +43,17 @@ pub fn near_miss(key: &str, names: impl IntoIterator<Item = &'static str>) -> Op
     } else {
         LETTERS_PER_TYPING_ERROR_WITHOUT_PREFIX
     };
+    let given_length = given.chars().count();
     let close = names.into_iter().filter_map(|name| {
         let wanted = letters(name);
+        let errors_max = wanted.len() / letters_per_error;
+        let starts_with_name = has_prefix && given.starts_with(&wanted);
+        // The distance takes quadratic time, and is at least the difference of the lengths.
+        if !starts_with_name && given_length.abs_diff(wanted.chars().count()) > errors_max {
+            return None;
+        }
         let distance = strsim::osa_distance(&given, &wanted);
-        (distance <= wanted.len() / letters_per_error || (has_prefix && given.starts_with(&wanted)))
-            .then_some((distance, name))
+        (starts_with_name || distance <= errors_max).then_some((distance, name))
     });
     close
         .min()
