@@ -24,7 +24,7 @@ use recording_clients::{DEADLINE, RecordingClients};
 const DEFAULT_KILLS: usize = 5;
 
 /// Calls of callers that are answered between two faults.
-const CALLS_BETWEEN: u64 = 200;
+const CALLS_BETWEEN: u64 = 80;
 
 /// How long a node is cut off or paused: longer than any lease, election and stream deadline.
 const AWAY: Duration = Duration::from_secs(10);

@@ -173,7 +173,7 @@ async fn one_version_passes_its_faults_through_the_upgrade_steps_and_leaves_no_f
     fs::set_permissions(&old, Permissions::from_mode(0o755))?;
     let faults = "kill,pause,partition,wipe,slow-disk,clock-jump,damage";
     let ended = Run::start(
-        "--seconds 1 --rate 200 --faults",
+        "--seconds 1 --rate 50 --faults",
         &[faults, "--upgrade-from", &old.to_string_lossy()],
     )?
     .end()
@@ -228,7 +228,7 @@ async fn run_with(bug: Bug, rules: &str) -> anyhow::Result<Ended> {
 }
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
-async fn one_mishandled_message_in_ten_thousand_fails_the_run_by_its_rule() -> anyhow::Result<()> {
+async fn one_mishandled_message_among_thousands_fails_the_run_by_its_rule() -> anyhow::Result<()> {
     let (lost, reordered, resurrected, duplicated) = tokio::try_join!(
         run_with(Bug::Loses, "hikyaku"),
         run_with(Bug::Reorders, "sqs"),

@@ -98,7 +98,7 @@ impl Load {
                     messages: ROUND,
                     body_bytes: 200,
                     message_groups: GROUPS,
-                    pause: Duration::from_millis(50),
+                    pause: Duration::from_millis(200),
                 };
                 client.produce(production).await;
             }

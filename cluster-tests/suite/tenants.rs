@@ -34,6 +34,10 @@ struct Key {
 impl Cluster {
     async fn start() -> anyhow::Result<Self> {
         let mut servers = Server::cluster(3)?;
+        for server in &mut servers {
+            // The search for leaked secrets reads every byte of the preallocated segments.
+            server.argue(&["--storage-first-segment-bytes", "1MiB"]);
+        }
         servers.push(Server::routing(&servers)?);
         servers.iter_mut().try_for_each(Server::require_keys)?;
         Server::restart_all(&mut servers).await?;

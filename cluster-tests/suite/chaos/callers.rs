@@ -11,11 +11,14 @@ use aws_sdk_sqs::config::retry::RetryConfig;
 use aws_sdk_sqs::error::DisplayErrorContext;
 use aws_sdk_sqs::types::{DeleteMessageBatchRequestEntry, QueueAttributeName};
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, sleep};
 
 /// Tasks that send, and tasks that receive and delete.
 const SENDERS: usize = 3;
 const RECEIVERS: usize = 2;
+
+/// The pause after each send, so that the load leaves CPU time for other tests.
+const SEND_PAUSE: Duration = Duration::from_millis(50);
 
 /// Callers of one FIFO queue, and so of one partition.
 pub struct Callers {
@@ -130,6 +133,7 @@ async fn send(
         shown(send.send().await)?;
         shared.sent();
         number += 1;
+        sleep(SEND_PAUSE).await;
     }
     Ok(())
 }

@@ -24,7 +24,7 @@ const VISIBILITY_TIMEOUT: &str = "15";
 const MESSAGES: usize = 1_000_000;
 
 /// Slow enough that the callers' queue is the busiest one.
-const PAUSE: Duration = Duration::from_millis(100);
+const PAUSE: Duration = Duration::from_millis(400);
 
 /// Rules that their history must have exercised.
 const EXERCISED: [Rule; 6] = [

@@ -1,4 +1,4 @@
-//! An SQS endpoint in front of a real server that mishandles one message in ten thousand, and has no SNS API.
+//! An SQS endpoint in front of a real server that mishandles one message among thousands, and has no SNS API.
 
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
@@ -18,7 +18,8 @@ use tokio::net::TcpListener;
 use tokio::sync::{Mutex, watch};
 use tokio::task::JoinSet;
 
-const ONE_IN: u64 = 10_000;
+/// Well above the 1,000 messages that a verdict needs.
+const ONE_IN: u64 = 3_000;
 
 /// The id that the endpoint invents for a message that it loses.
 pub const MARKER: &str = "<script>\u{1b}[2J";

@@ -166,7 +166,7 @@ async fn upgrade_under_load(previous: Option<&Path>) -> anyhow::Result<()> {
                 .send()
                 .await?;
             sent.set(number + 1);
-            sleep(Duration::from_millis(50)).await;
+            sleep(Duration::from_millis(100)).await;
         }
         anyhow::Ok(())
     };

@@ -28,6 +28,9 @@ const SHARED: &str = "shared";
 /// Longer than a confirmation of the catalogue holds.
 const OUTAGE: Duration = Duration::from_secs(16);
 
+/// The shortest cooldown of a queue's name with which a lagging router loses no copies.
+const COOLDOWN_MS: u64 = 15_000;
+
 /// Three nodes with the tenant Bob.
 struct Cluster {
     wires: Wires,
@@ -39,10 +42,15 @@ struct Cluster {
 
 impl Cluster {
     async fn start() -> Self {
+        Self::with_cooldown(None).await
+    }
+
+    async fn with_cooldown(cooldown_ms: Option<u64>) -> Self {
         let (wires, mut nodes) = (Wires::default(), Vec::new());
         for id in 1..=3 {
             let disk = Arc::new(SimDisk::new(id));
-            let builder = NodeBuilder::founder(&wires.used_by(id), id, &disk);
+            let mut builder = NodeBuilder::founder(&wires.used_by(id), id, &disk);
+            builder.settings.cooldown_ms = cooldown_ms;
             nodes.push(builder.start().await);
         }
         wait_until_finalized(&nodes).await;
@@ -331,7 +339,7 @@ async fn ticks_and_replays_wait_while_their_targets_may_have_been_recreated() {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_router_that_missed_the_recreation_of_a_queue_routes_to_the_new_one() {
-    let cluster = Cluster::start().await;
+    let cluster = Cluster::with_cooldown(Some(COOLDOWN_MS)).await;
     let fixture = &cluster.fixture;
     let router = Fixture(cluster.start_isolated_router().await);
     let _relays = Vec::from_iter(cluster.nodes[1..].iter().cloned().map(gateway_of));
@@ -358,7 +366,7 @@ async fn a_router_that_missed_the_recreation_of_a_queue_routes_to_the_new_one() 
         set_links(&cluster.wires, ROUTER, LinkState::Drops);
         let deleted = json!({ "QueueUrl": "q" });
         fixture.operate(BOB, "DeleteQueue", deleted).await;
-        sleep(Duration::from_secs(61)).await;
+        sleep(Duration::from_millis(COOLDOWN_MS + 1_000)).await;
         fixture.operate(BOB, "CreateQueue", queue.clone()).await;
 
         set_links(&cluster.wires, ROUTER, LinkState::Up);
