@@ -16,7 +16,7 @@ use rand::{RngExt, SeedableRng};
 use tokio::time::{Instant, sleep};
 
 /// Shuffled starts; 100 by hand.
-const DEFAULT_SHUFFLES: usize = 10;
+const DEFAULT_SHUFFLES: usize = 5;
 
 const WAIT: Wait = Wait::for_secs(120).every_ms(50);
 

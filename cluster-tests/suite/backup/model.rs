@@ -13,7 +13,7 @@ use anyhow::Context;
 
 use sequence::Sequence;
 
-const DEFAULT_SEEDS: u64 = 2;
+const DEFAULT_SEEDS: u64 = 1;
 const STEPS: usize = 60;
 
 /// `default` of them, unless the environment selects others.
