@@ -22,7 +22,7 @@ jobs:
       matrix:
         steps:
           # `all-tests-ran` needs all Rust tests in one job.
-          - gate resources all-tests-ran
+          - gate random-faults resources all-tests-ran
           - kubernetes
           - upgrade
           - clients
