@@ -28,6 +28,7 @@ ROOT = HERE.parent.parent
 CHART = ROOT / "helm/hikyaku"
 # It reads its files again for each object otherwise, which takes most of the time.
 kubernetes_validate.utils.schema_contents = functools.cache(kubernetes_validate.utils.schema_contents)
+kubernetes_validate.utils.all_versions = functools.cache(kubernetes_validate.utils.all_versions)
 VERSIONS = [f"1.{minor}" for minor in range(27, 38)]
 CUSTOM = ("cert-manager.io", "gateway.networking.k8s.io", "monitoring.coreos.com")
 # Renders that change only on purpose. No secret is made in them.
@@ -121,7 +122,7 @@ class Check:
     def objects(self) -> Iterator[tuple[str, dict[str, Any]]]:
         """All objects of all renders."""
         for name, text in self.renders.items():
-            for thing in yaml.safe_load_all(text):
+            for thing in yaml.load_all(text, yaml.CSafeLoader):
                 if thing:
                     yield name, thing
 
