@@ -9,7 +9,7 @@ use hikyaku_queue::{ChosenMessage, WaitsFor};
 use hikyaku_storage::SimDisk;
 
 use super::support::{
-    Expect, bodies, drain, message, queue, queue_with, send, spawn_long_poll, start,
+    Expect, bodies, drain, hosted, message, queue, queue_with, send, spawn_long_poll, start,
     start_with_queue, up_to,
 };
 
@@ -74,6 +74,35 @@ async fn a_long_poll_of_a_paused_queue_goes_on_when_it_is_resumed() {
     assert_eq!(bodies(&received), [1]);
     assert!(resumed.elapsed() < Duration::from_secs(1));
     node.stop().await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn the_polls_of_a_paused_queue_do_not_keep_visiting_passed_deadlines() {
+    const MESSAGES: usize = 300;
+    let (node, _) = start_with_queue().await;
+    let attributes = Attributes {
+        spread_width: Some(1),
+        visibility_timeout_ms: Some(10_000),
+        ..Attributes::default()
+    };
+    let queue = queue_with(&node, "paused", false, attributes).await;
+    for _ in 0..MESSAGES / 10 {
+        send(&node, &queue, (0..10).map(message).collect()).await;
+        assert_eq!(node.received(&queue, up_to(10)).await.len(), 10);
+    }
+    pause(&node, &queue, true).await;
+    tokio::time::sleep(Duration::from_secs(11)).await;
+
+    assert!(node.received(&queue, up_to(10)).await.is_empty());
+    tokio::time::sleep(Duration::from_secs(1)).await;
+
+    let partition = hosted(&node, queue.descriptor.spread[0]);
+    let now_ms = partition.now_ms().expect("the replica leads");
+    let id = queue.descriptor.id;
+    let passed = partition
+        .group()
+        .with_machine(|machine| machine.0.passed_deadlines(id, MESSAGES, now_ms));
+    assert_eq!(passed, 0);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
