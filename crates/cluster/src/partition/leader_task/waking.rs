@@ -91,12 +91,16 @@ impl LeaderTask {
         })
     }
 
-    /// Proposes a command that only advances a slice with many passed deadlines. While a limit holds their messages no
+    /// Proposes a command that only advances a slice with many passed deadlines. While a limit or a pause holds their messages no
     /// receive does that, and each poll would visit them all.
     pub(super) fn advance_if_behind(&mut self, queue: QueueId, now_ms: u64) {
         let is_behind = self.group.with_machine(|machine| {
             let (machine, max) = (&machine.0, PASSED_DEADLINES_MAX);
-            machine.limits(queue).is_any() && machine.passed_deadlines(queue, max, now_ms) == max
+            let is_paused = machine
+                .descriptor(queue)
+                .is_some_and(|descriptor| descriptor.paused.queue);
+            let is_held = is_paused || machine.limits(queue).is_any();
+            is_held && machine.passed_deadlines(queue, max, now_ms) == max
         });
         if is_behind && self.serving && self.advancing.insert(queue) {
             self.enqueue(own_call(self.own_command(queue, Operation::AskEmpty)));
