@@ -1,6 +1,7 @@
 //! Counts of messages, asked of partition leaders. They cost no log entry, and hand nothing out.
 
 use std::collections::BTreeMap;
+use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::BoxFuture;
@@ -8,12 +9,15 @@ use futures_util::future::join_all;
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Counts, Descriptor, PartitionId, QueueId, QueueOptions, QuietCounts};
 use hikyaku_raft::PeerError;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use super::{ATTEMPT_LIMIT, CallError, Router};
 
 /// How long a leader may take to answer [`Router::peek_counts`].
 const PEEK_LIMIT: Duration = Duration::from_millis(500);
+
+/// How long a count may take on the forward stream before it is also requested by gRPC.
+const FALLBACK_AFTER: Duration = Duration::from_millis(250);
 
 impl Router {
     /// Counts a queue's messages at the partition's leader. Retries until the router's time is over.
@@ -80,12 +84,9 @@ impl Router {
             partitions: partitions.iter().map(|partition| partition.0).collect(),
         };
         // Concurrent gRPC requests would permanently enlarge the buffers of their connection.
-        let mut response = self.peers.forward_counts(node, request(), PEEK_LIMIT).await;
-        if matches!(response, Err(PeerError::Failed { .. })) {
-            // The node runs a release before 0.24.0, or the stream has yet to reconnect.
-            response = self.peers.queue_counts(node, request(), PEEK_LIMIT).await;
-        }
-        let Ok(response) = response else {
+        let on_stream = pin!(self.peers.forward_counts(node, request(), PEEK_LIMIT));
+        let by_grpc = |limit: Duration| self.peers.queue_counts(node, request(), limit);
+        let Some(response) = with_fallback(on_stream, by_grpc).await else {
             return Vec::new();
         };
         if response.partitions.is_empty() {
@@ -166,6 +167,26 @@ impl Router {
     }
 }
 
+/// Returns the first response. If the request on the stream fails or is slow, `fallback` is called with its time limit.
+async fn with_fallback<T, F: Future<Output = Result<T, PeerError>>>(
+    mut on_stream: impl Future<Output = Result<T, PeerError>> + Unpin,
+    fallback: impl FnOnce(Duration) -> F,
+) -> Option<T> {
+    match timeout(FALLBACK_AFTER, &mut on_stream).await {
+        Ok(Ok(response)) => return Some(response),
+        // The node runs a release before 0.24.0, or the stream has yet to reconnect.
+        Ok(Err(_)) => return fallback(PEEK_LIMIT).await.ok(),
+        Err(_) => {}
+    }
+    // The request may be queued behind the message bodies of other tenants.
+    tokio::select! {
+        biased;
+        Ok(response) = on_stream => Some(response),
+        Ok(response) = fallback(PEEK_LIMIT.saturating_sub(FALLBACK_AFTER)) => Some(response),
+        else => None,
+    }
+}
+
 /// The counts in a leader's answer.
 pub fn counts_to_wire(counts: Counts) -> wire::Counts {
     wire::Counts {
@@ -211,7 +232,9 @@ pub fn counts_from_wire(counts: wire::Counts) -> Counts {
 
 #[cfg(test)]
 mod tests {
-    use super::{Counts, QuietCounts, counts_from_wire, counts_to_wire};
+    use tokio::time::sleep;
+
+    use super::*;
 
     const COUNTS: Counts = Counts {
         visible: 11,
@@ -227,6 +250,32 @@ mod tests {
             oldest_sent_at: Some(9),
         },
     };
+
+    /// Responds with its own delay. Without a delay, the request fails at once.
+    async fn respond(delay_ms: Option<u64>, limit: Duration) -> Result<u64, PeerError> {
+        let delay_ms = delay_ms.ok_or(PeerError::Unknown(1))?;
+        let result = timeout(limit, sleep(Duration::from_millis(delay_ms))).await;
+        result
+            .map(|()| delay_ms)
+            .map_err(|_| PeerError::TimedOut(1))
+    }
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn a_slow_or_failed_stream_hides_no_counts() {
+        for (stream_ms, grpc_ms, expected) in [
+            (Some(100), Some(1), Some(100)),
+            (Some(900), Some(1), Some(1)),
+            (None, Some(400), Some(400)),
+            (Some(400), None, Some(400)),
+            (Some(900), Some(900), None),
+        ] {
+            let started = Instant::now();
+            let on_stream = pin!(respond(stream_ms, PEEK_LIMIT));
+            let response = with_fallback(on_stream, |limit| respond(grpc_ms, limit)).await;
+            assert_eq!(response, expected, "{stream_ms:?}, {grpc_ms:?}");
+            assert!(started.elapsed() < PEEK_LIMIT + Duration::from_millis(10));
+        }
+    }
 
     #[test]
     fn counts_come_back() {
