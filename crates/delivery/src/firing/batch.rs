@@ -38,8 +38,8 @@ const POSTPONEMENT_MAX_MS: u64 = 60_000;
 const COPY_DELAY_MAX: Duration = Duration::from_millis(POSTPONEMENT_MIN_MS);
 
 /// No tick is postponed for its copies beyond this lateness, in ms. Events could otherwise keep the tick waiting until it
-/// expires, which is after 60 s at the earliest.
-const OVERDUE_MS: u64 = 50_000;
+/// expires, which is after 60 s at the earliest. The remaining time covers pauses of up to 10 s between overdue batches.
+const OVERDUE_MS: u64 = 30_000;
 
 /// Consecutive ticks of a page; never empty.
 #[derive(Default)]

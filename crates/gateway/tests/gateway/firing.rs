@@ -483,14 +483,10 @@ async fn copies_through_another_tenants_topic_delay_only_the_ticks_for_that_tena
     const TICKS: usize = 8;
     let fixture = Fixture::start().await;
     let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
-    let members = json!({ "Name": "inbound", "Attributes": open_to_all("sns:Publish") });
-    let topic = fixture.sns(BOB, "CreateTopic", members).await["TopicArn"].take();
-    let topic = topic.as_str().unwrap();
-    let subscriber = fixture.queue(BOB, "subscriber", topic).await;
-    fixture.subscribe(BOB, topic, &subscriber).await;
+    let topic = create_topic_of_bob(&fixture).await;
     let tick_ms = group.in_seconds(4);
     let mut for_bob = group.once(tick_ms);
-    for_bob.target.arn = topic.to_owned();
+    for_bob.target.arn = topic;
     for number in 0..TICKS {
         group.put(&format!("bob-{number}"), &for_bob).await;
     }
@@ -509,4 +505,39 @@ async fn copies_through_another_tenants_topic_delay_only_the_ticks_for_that_tena
     assert!(fixture.drain(BOB, "subscriber").await.is_empty());
     group.sleep_until(tick_ms + 12_000).await;
     assert_eq!(fixture.drain(BOB, "subscriber").await.len(), TICKS);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_tick_for_a_paced_topic_fires_long_before_it_can_expire() {
+    let fixture = Fixture::start().await;
+    let group = Source::create(&fixture, ALICE, SourceKind::ScheduleGroup).await;
+    let topic = create_topic_of_bob(&fixture).await;
+    let tick_ms = group.in_seconds(4);
+    let mut schedule = group.once(tick_ms);
+    schedule.target.arn = topic;
+    schedule.target.event_age_seconds = 60;
+    group.put("urgent", &schedule).await;
+
+    group.sleep_until(tick_ms - 100).await;
+    // These copies take 100 s.
+    let copies = LaneCopies {
+        owner: tenant(BOB),
+        count: 500_000,
+    };
+    group.node.pace_copies(tenant(ALICE), &[copies]).unwrap();
+
+    group.sleep_until(tick_ms + 25_000).await;
+    assert!(fixture.drain(BOB, "subscriber").await.is_empty());
+    group.sleep_until(tick_ms + 33_000).await;
+    assert_eq!(fixture.drain(BOB, "subscriber").await.len(), 1);
+}
+
+/// Returns the ARN of a topic that is open to all tenants, and that delivers to Bob's queue `subscriber`.
+async fn create_topic_of_bob(fixture: &Fixture) -> String {
+    let members = json!({ "Name": "inbound", "Attributes": open_to_all("sns:Publish") });
+    let topic = fixture.sns(BOB, "CreateTopic", members).await["TopicArn"].take();
+    let topic = topic.as_str().unwrap();
+    let subscriber = fixture.queue(BOB, "subscriber", topic).await;
+    fixture.subscribe(BOB, topic, &subscriber).await;
+    topic.to_owned()
 }
