@@ -75,3 +75,41 @@ async fn during_a_flood_the_baseline_changes_only_with_the_flush_time() {
         );
     }
 }
+
+/// For each latency, one tenant writes steadily for a second. Returns whether it was delayed in each second.
+async fn delayed_seconds(latencies_ms: &[u64]) -> Vec<bool> {
+    let background = Arc::new(Background::default());
+    let delays = Delays::new(
+        Arc::clone(&background),
+        |_| Some(TenantId::DEFAULT),
+        |_| None,
+    );
+    let mut delayed = Vec::new();
+    for latency_ms in latencies_ms {
+        for _ in 0..20 {
+            tokio::time::advance(Duration::from_millis(50)).await;
+            delays.observe(commit(0, *latency_ms), Instant::now());
+        }
+        delayed.push(!background.take_findings().delayed.is_empty());
+    }
+    delayed
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_queue_that_grows_as_slowly_as_a_share_is_reported_each_time() {
+    let mut latencies_ms = vec![5, 6, 7, 8, 9, 10, 12, 14, 16];
+    // Each report halves the share, and with it the queue.
+    latencies_ms.extend([18, 20, 22, 24, 27, 34].repeat(5));
+    let delayed = delayed_seconds(&latencies_ms).await;
+    let expected: Vec<bool> = latencies_ms.iter().map(|ms| *ms == 34).collect();
+    assert_eq!(delayed, expected);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_latency_that_outlasts_its_reports_is_no_longer_reported() {
+    let mut latencies_ms = [60; 20];
+    latencies_ms[..4].fill(5);
+    let delayed = delayed_seconds(&latencies_ms).await;
+    assert!(delayed[4], "{delayed:?}");
+    assert!(!delayed[14..].contains(&true), "{delayed:?}");
+}
