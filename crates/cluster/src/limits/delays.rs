@@ -10,6 +10,7 @@
 //! Only writes that commit at their first attempt are measured. Long polls, filters, slow clients and failovers therefore
 //! cause no report.
 
+mod ceilings;
 #[cfg(test)]
 mod tests;
 
@@ -27,6 +28,7 @@ use super::fair_queue::FairQueue;
 use super::scheduler::{BYTES_PER_COST, REQUEST_SLOTS_MAX};
 use super::window::Write;
 use super::writers::Writers;
+use ceilings::Ceilings;
 
 /// A write may take so many baselines, since it can wait for two earlier entries even on idle processors.
 const TOLERATED_BASELINES: u32 = 3;
@@ -69,6 +71,7 @@ pub struct Delays {
 /// The decisions. It has no clock and does no I/O.
 struct Detector {
     baselines: BTreeMap<PartitionId, Baseline>,
+    ceilings: Ceilings,
     flush_time_of: Box<dyn Fn(PartitionId) -> Option<Duration> + Send + Sync>,
     writers: Writers,
     period_began_at: Instant,
@@ -114,11 +117,18 @@ impl Delays {
         let Some(tenant) = owner.filter(|tenant| *tenant != TenantId::SYSTEM) else {
             return;
         };
-        let tolerated = write.unqueued_latency + commit.tolerated_wait();
+        let mut tolerated = write.unqueued_latency;
+        if let Some(ceiling) = detector.ceilings.of(commit.partition) {
+            tolerated = tolerated.min(ceiling * TOLERATED_BASELINES);
+        }
+        tolerated += commit.tolerated_wait();
         let finding =
             detector
                 .writers
                 .record(tenant, commit.latency.saturating_sub(tolerated), now);
+        if finding.is_delayed {
+            detector.ceilings.note_delay();
+        }
         drop(detector);
 
         if let Some(requests) = self.requests.get() {
@@ -166,6 +176,7 @@ impl Detector {
     ) -> Self {
         Self {
             baselines: BTreeMap::new(),
+            ceilings: Ceilings::default(),
             flush_time_of: Box::new(flush_time_of),
             writers: Writers::default(),
             period_began_at: now,
@@ -217,7 +228,11 @@ impl Detector {
     /// Adopts higher latencies only if this process has filled no queue. Otherwise a lasting flood would become the baseline.
     fn end_period(&mut self, now: Instant) {
         let may_rise = self.period_load <= (now - self.period_began_at) * LIGHT_LOAD_COST;
+        self.ceilings.end_period();
         self.baselines.retain(|partition, baseline| {
+            let flush_time = (self.flush_time_of)(*partition);
+            self.ceilings
+                .record(*partition, baseline.latency + baseline.slowdown, flush_time);
             let least = baseline.least_in_period.take();
             if may_rise {
                 let Some(least) = least else {
@@ -227,7 +242,7 @@ impl Detector {
                 baseline.flush_time = baseline.latency;
                 baseline.slowdown = Duration::ZERO;
             }
-            if let Some(flush_time) = (self.flush_time_of)(*partition) {
+            if let Some(flush_time) = flush_time {
                 baseline.follow_disks(flush_time);
             }
             true
