@@ -1,11 +1,12 @@
 //! Slow commits do not limit an HTTP subscription with a backlog. If its endpoint then stalls and fails, each message gets
-//! exactly the attempts of the retry policy.
+//! exactly the attempts of the retry policy, also after a suspension.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_client::query::Form;
+use hikyaku_metadata::{SetTenantState, TenantId, TenantState};
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
@@ -25,7 +26,7 @@ const FLUSH_TIME: Duration = Duration::from_millis(20);
 const LINK_LATENCY: Duration = Duration::from_millis(4);
 const RESPONSE_TIME: Duration = Duration::from_millis(50);
 
-const MESSAGES: usize = 800;
+const MESSAGES: usize = 1_120;
 const WARM_UP_MESSAGES: usize = 250;
 const MEASURED_MESSAGES: usize = 10 * REQUESTS_MAX;
 const BATCH_SIZE: usize = 10;
@@ -111,6 +112,16 @@ async fn drain_a_backlog(fixture: &Fixture) {
         "commits slow a webhook: {elapsed:?} instead of {ideal:?}"
     );
 
+    set_state(fixture, tenant.id, TenantState::Suspended).await;
+    let before = posts.count();
+    sleep(Duration::from_secs(1)).await;
+    let late = posts.count() - before;
+    assert!(late <= REQUESTS_MAX, "{late} requests follow a suspension");
+    set_state(fixture, tenant.id, TenantState::Active).await;
+    posts
+        .wait_for(MESSAGES.min(before + 5 * REQUESTS_MAX))
+        .await;
+
     endpoints.set_behaviour(port, Behaviour::Stalls);
     sleep(STALL_TIME).await;
     let delivered = posts.count();
@@ -124,6 +135,25 @@ async fn drain_a_backlog(fixture: &Fixture) {
     }
     assert_eq!(attempts.len(), MESSAGES - delivered);
     assert!(attempts.values().all(|count| *count == 2), "{attempts:?}");
+}
+
+/// Returns as soon as all storage nodes know the state.
+async fn set_state(fixture: &Fixture, tenant: TenantId, state: TenantState) {
+    let change = SetTenantState { tenant, state };
+    fixture
+        .node
+        .set_tenant_state(change)
+        .await
+        .expect("the tenant exists");
+    for node in fixture.nodes().filter(|node| node.has_storage()) {
+        while node
+            .catalogue()
+            .tenant(tenant)
+            .is_none_or(|record| record.state != state)
+        {
+            sleep(Duration::from_millis(1)).await;
+        }
+    }
 }
 
 async fn allow_one_retry(tenant: &Tenant<'_>, webhook: &Webhook) {
