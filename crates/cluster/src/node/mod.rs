@@ -84,6 +84,8 @@ pub struct Node {
     stop: watch::Sender<bool>,
     /// Returns undelivered messages to their queues, and finishes that after `stop`.
     returns: tokio::sync::Mutex<Task>,
+    /// Each prefetch holds a receiver until its return is queued.
+    pub(crate) prefetches: watch::Sender<()>,
     tasks: Mutex<Vec<Task>>,
 }
 

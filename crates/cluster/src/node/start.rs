@@ -186,6 +186,7 @@ impl Node {
         let wait_lists = Arc::new(WaitLists::new(settings.limits.probes));
         let mut node = Self {
             returns: tokio::sync::Mutex::new(returns),
+            prefetches: watch::Sender::new(()),
             settings_sync: Arc::new(SettingsSync::new(settings.cooldown_ms)),
             settings,
             raft: parts.replicas,

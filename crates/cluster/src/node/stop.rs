@@ -3,12 +3,16 @@
 use std::time::Duration;
 
 use hikyaku_tasks::Task;
+use tokio::time::timeout;
 
 use super::Node;
 use super::leadership_transfer::TransferReport;
 
 /// How long a stop waits for other nodes to take over leadership, unless they did so before.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(3);
+
+/// How long a stop waits for cancelled tasks to release their prefetched messages.
+const PREFETCH_LIMIT: Duration = Duration::from_secs(1);
 
 impl Node {
     /// Transfers leadership, ends the tasks, and closes the replicas, in this order.
@@ -23,6 +27,7 @@ impl Node {
         if let Some(keeper) = &self.time_keeper {
             keeper.note().await;
         }
+        timeout(PREFETCH_LIMIT, self.prefetches.closed()).await.ok();
         self.stop.send_replace(true);
         self.returns.lock().await.join().await;
         let tasks = std::mem::take(&mut *self.tasks.lock());

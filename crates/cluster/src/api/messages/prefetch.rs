@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 
 use hikyaku_metadata::QueueRecord;
+use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::{ReceiveError, ReceiveRequest, Received};
@@ -16,6 +17,8 @@ pub struct Prefetched {
     remaining: VecDeque<Received>,
     guards: Vec<ReceiveGuard>,
     is_used: bool,
+    /// Delays [`Node::stop`]. It must be dropped after the guards.
+    _registration: watch::Receiver<()>,
 }
 
 impl Node {
@@ -26,6 +29,7 @@ impl Node {
         request: ReceiveRequest,
         estimated_bytes: usize,
     ) -> Result<Prefetched, ReceiveError> {
+        let registration = self.prefetches.subscribe();
         // A receive can be undone only once, and a leader would use that to enforce a hard limit.
         let memory = self
             .body_memory_of(queue.tenant)
@@ -36,6 +40,7 @@ impl Node {
             remaining: guarded.messages.into(),
             guards: guarded.guards,
             is_used: false,
+            _registration: registration,
         })
     }
 }
