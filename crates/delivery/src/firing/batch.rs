@@ -14,9 +14,9 @@ use hikyaku_queue::{AfterTick, TickGuard};
 use tokio::time::timeout;
 
 use super::tick::{DueTick, TickError};
-use crate::Delivery;
 use crate::policy_work::charge_for_policies;
 use crate::routing::{Routed, Routing, RoutingError};
+use crate::{Delivery, EMIT_BODIES_MAX};
 
 /// How many ticks are resolved before other tasks get the thread.
 const TICKS_PER_YIELD: usize = 16;
@@ -95,7 +95,7 @@ impl<'a> Batch<'a> {
             is_current: None,
         };
         let mut batch = Self::default();
-        for stored in &page.timers[first..] {
+        for stored in page.timers[first..].iter().take(EMIT_BODIES_MAX) {
             let timer = &stored.timer;
             let due = timer.next.expect("a due timer has a tick");
             let (tick_ms, mut skipped) = (due.at_ms, 0);

@@ -134,7 +134,7 @@ impl TickJob {
                     break;
                 }
             }
-            if position == page.timers.len() {
+            if position == page.timers.len() || self.current_source().is_none() {
                 break;
             }
         }
