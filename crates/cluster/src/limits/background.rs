@@ -46,6 +46,10 @@ const CAUTIOUS_GROWTH: Growth = Growth {
     ..SHARE_GROWTH
 };
 
+/// The least share for prefetches until another tenant is steady or delayed. A share needs a second to grow that far, which
+/// is as long as many backlogs last.
+const INITIAL_PREFETCH_SHARE: f64 = 4.0;
+
 /// How long the metadata leader names a delayed tenant: a little longer than the time between two reports of a node.
 pub const DELAY_LIFETIME: Duration = Duration::from_millis(600);
 
@@ -152,6 +156,20 @@ impl Background {
             .then(|| self.state().share_of(tenant, Instant::now()).scale.factor())
     }
 
+    /// Like [`Self::share`], for the prefetches of HTTP subscriptions.
+    pub fn prefetch_share(&self, tenant: TenantId) -> Option<f64> {
+        let factor = self.share(tenant)?;
+        let now = Instant::now();
+        let mut state = self.state();
+        let is_informed = state.is_informed(now);
+        let share = state.share_of(tenant, now);
+        if is_informed && !share.is_cautious && !share.scale.was_reduced() {
+            Some(factor.max(INITIAL_PREFETCH_SHARE))
+        } else {
+            Some(factor)
+        }
+    }
+
     /// Grows a tenant's share, because the share has held work back.
     pub fn note_limited(&self, tenant: TenantId) {
         let now = Instant::now();
@@ -235,8 +253,26 @@ impl Background {
 
     /// Waits for a turn to process so many bytes. The turn is empty if the tenant is alone.
     pub async fn turn(&self, tenant: TenantId, weight: u32, bytes: usize) -> Turn {
+        self.turn_at(self.share(tenant), tenant, weight, bytes)
+            .await
+    }
+
+    /// Like [`Self::turn`], for one receive of a prefetch. It occupies half the slots, so that the smallest share admits as
+    /// many messages as without a prefetch, where four receives have one turn.
+    pub async fn prefetch_turn(&self, tenant: TenantId, weight: u32, bytes: usize) -> Turn {
+        let share = self.prefetch_share(tenant).map(|share| 2.0 * share);
+        self.turn_at(share, tenant, weight, bytes).await
+    }
+
+    async fn turn_at(
+        &self,
+        share: Option<f64>,
+        tenant: TenantId,
+        weight: u32,
+        bytes: usize,
+    ) -> Turn {
         let turn = Turn::default();
-        if let Some(share) = self.share(tenant) {
+        if let Some(share) = share {
             let slot_parts = (SLOT as f64 / share) as u64;
             let work = Work::Job { bytes, slot_parts };
             if turn.wait(&self.queue, tenant, weight, work).await {

@@ -40,6 +40,10 @@ impl Scale {
         self.factor
     }
 
+    pub fn was_reduced(&self) -> bool {
+        self.reduced_at.is_some()
+    }
+
     /// Records that the limit holds work back.
     pub fn grow(&mut self, growth: Growth, now: Instant) {
         let rate = self.reduced_at.map_or(growth.rate_max, |reduced_at| {

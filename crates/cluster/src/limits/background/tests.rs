@@ -135,3 +135,25 @@ async fn beside_a_steady_tenant_a_share_starts_again_and_grows_slowly() {
     });
     assert!((1.1..1.2).contains(&share_after_a_second().await));
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn prefetches_get_more_turns_until_another_tenant_is_steady_or_delayed() {
+    const RECEIVE_BYTES: usize = 92 << 10;
+    let findings: [fn(&Background, TenantId, Instant); 2] =
+        [Background::note_steady, Background::note_delay];
+    for note in findings {
+        let background = with_active(&[NOISY, QUIET]);
+        let take_turns = || -> Vec<Turn> {
+            std::iter::from_fn(|| {
+                background
+                    .prefetch_turn(NOISY, 1, RECEIVE_BYTES)
+                    .now_or_never()
+            })
+            .collect()
+        };
+        assert_eq!(take_turns().len(), 16);
+
+        note(&background, QUIET, Instant::now());
+        assert_eq!(take_turns().len(), 4);
+    }
+}

@@ -126,7 +126,7 @@ impl Pusher {
         }
         let wanted = window_for(receive_time, *self.request_time.lock());
         let background = self.node.background();
-        let Some(share) = background.share(self.buffer.tenant) else {
+        let Some(share) = background.prefetch_share(self.buffer.tenant) else {
             return wanted;
         };
         let allowed = (ORDINARY_RECEIVES as f64 * share) as usize;
@@ -138,18 +138,15 @@ impl Pusher {
 
     /// A failure only shrinks the window. The ordinary receive that follows the prefetch handles a lasting error.
     async fn receive_batch(self: Arc<Self>, mut memory: Slot, last: LastReceive) -> Option<Batch> {
-        let receive = async {
-            let began = Instant::now();
-            let receiving = self
-                .node
-                .prefetch(&self.buffer, request_for(BATCH), last.next_bytes());
-            (began, Box::pin(receiving).await)
-        };
+        let tenant = self.buffer.tenant;
+        let weight = self.node.catalogue().limits_of(tenant).weight();
         let cost_bytes = BATCH * (REQUEST_COST_BYTES + last.largest_bytes);
-        let (began, received) = self
-            .node
-            .in_background_turn(self.buffer.tenant, cost_bytes, receive)
-            .await;
+        let background = self.node.background();
+        let turn = background.prefetch_turn(tenant, weight, cost_bytes).await;
+        let began = Instant::now();
+        let request = request_for(BATCH);
+        let mut receiving = Box::pin(self.node.prefetch(&self.buffer, request, last.next_bytes()));
+        let received = turn.run(receiving.as_mut(), || false).await;
         let messages = received.ok()?;
         let received_at = Instant::now();
         let sizes = messages.sizes();
