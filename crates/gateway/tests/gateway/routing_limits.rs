@@ -228,3 +228,32 @@ async fn assert_only_events_for_bob_wait(fixture: &Fixture, bus: &str) {
     assert!(to_own_queue < limit, "{to_own_queue:?}, {to_topic:?}");
     assert!(to_topic > limit, "{to_own_queue:?}, {to_topic:?}");
 }
+
+/// The fewest subscriptions of a wide topic.
+const WIDE: usize = 101;
+
+/// Alice's copies for Bob that take 100 s.
+fn many_copies_for_bob() -> LaneCopies {
+    LaneCopies {
+        owner: tenant(BOB),
+        count: 500_000,
+    }
+}
+
+async fn put_small_event(fixture: &Fixture) {
+    let event = json!({ "Entries": [{ "Source": "r", "DetailType": "d", "Detail": "{}" }] });
+    let output = fixture.events(ALICE, "PutEvents", event).await;
+    assert_eq!(output["FailedEntryCount"], 0, "{output}");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_wide_topic_does_not_throttle_the_other_targets_of_a_bus_that_skips() {
+    let fixture = start_with_topic_of_bob(WIDE).await;
+    let copies = [many_copies_for_bob()];
+    fixture.0.node.pace_copies(tenant(ALICE), &copies).unwrap();
+
+    put_small_event(&fixture).await;
+
+    assert_eq!(fixture.drain(ALICE, "free").await, ["1"]);
+    assert_eq!(fixture.drain(BOB, "q0").await.len(), 1);
+}
