@@ -213,6 +213,7 @@ impl Pipeline<'_> {
             };
         let outcome = self.reject(target, error);
         self.meter(&outcome, begun);
+        self.end_turn(outcome.error).await;
         outcome.response
     }
 
