@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use super::activity::{ACTIVE_FOR, Activity};
 use super::copy_lanes::{Charge, CopyLanes, LaneCopies};
-use super::fair_queue::{FairQueue, NoTurn, Turn};
+use super::fair_queue::{FairQueue, NoTurn, Turn, WAIT_MAX};
 use super::scale::{Growth, Scale};
 use super::scheduler::{SLOT, Work};
 
@@ -289,6 +289,22 @@ impl Background {
         weight: u32,
         copies: &[LaneCopies],
     ) -> Result<Duration, NoTurn> {
+        self.charge(tenant, weight, copies, false)
+    }
+
+    /// Charges a tenant for copies that are stored already, and returns how long their source has to pause.
+    pub fn pace_stored(&self, tenant: TenantId, weight: u32, copies: &[LaneCopies]) -> Duration {
+        self.charge(tenant, weight, copies, true)
+            .unwrap_or(WAIT_MAX)
+    }
+
+    fn charge(
+        &self,
+        tenant: TenantId,
+        weight: u32,
+        copies: &[LaneCopies],
+        is_stored: bool,
+    ) -> Result<Duration, NoTurn> {
         if copies.iter().all(|lane| lane.count == 0) || !self.is_contended(tenant) {
             return Ok(Duration::ZERO);
         }
@@ -299,6 +315,7 @@ impl Background {
             sender: tenant,
             copies,
             copies_per_second: f64::from(COPIES_PER_THREAD * threads) * f64::from(weight) * share,
+            is_stored,
         };
         let delay = state.copy_lanes.charge(charge, now)?;
         if !delay.is_zero() {

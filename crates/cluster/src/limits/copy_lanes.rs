@@ -34,6 +34,8 @@ pub(super) struct Charge<'a> {
     pub copies: &'a [LaneCopies],
     /// The sender's whole rate.
     pub copies_per_second: f64,
+    /// Whether the copies exist already, so that the charge cannot fail.
+    pub is_stored: bool,
 }
 
 /// The lanes of all senders.
@@ -88,7 +90,7 @@ impl CopyLanes {
         let delay = sender
             .time_to_repay(largest_debt)
             .saturating_sub(COPIES_BURST);
-        if delay > WAIT_MAX {
+        if delay > WAIT_MAX && !charge.is_stored {
             return Err(NoTurn);
         }
         for copies in added {
@@ -96,7 +98,7 @@ impl CopyLanes {
             sender.lane_of(copies.owner).debt += debt;
             sender.paced_until = sender.paced_until.max(now) + debt;
         }
-        Ok(delay)
+        Ok(delay.min(WAIT_MAX))
     }
 }
 
@@ -163,6 +165,7 @@ mod tests {
             sender: tenant(SENDER),
             copies: &copies,
             copies_per_second: 1.0,
+            is_stored: false,
         };
         Ok(lanes.charge(charge, Instant::now())?.as_millis())
     }

@@ -20,7 +20,7 @@ use crate::{Delivery, EMIT_BODIES_MAX, PublishError};
 /// The id under which the statistics of a bus or schedule group have the last reason why its ticks waited.
 pub const FIRING_STATUS: SubscriptionId = SubscriptionId([0; 16]);
 
-/// The longest pause during a stall, and that of a tenant whose copies are far ahead of their pace.
+/// The longest pause during a stall.
 const PAUSE_MAX: Duration = Duration::from_secs(2);
 
 /// The most commands of one step. Together they fill the largest batch of the relay.
@@ -200,15 +200,15 @@ impl TickJob {
         }
         let mut errors = results.into_iter().filter_map(Result::err);
         let full = errors.find(|error| matches!(error, EmitError::BacklogFull(_)));
-        let pause = node.pace_copies(source.tenant, &batch.copies);
-        let pause = node
-            .pace_copies(source.tenant, &batch.foreign_copies)
-            .and(pause);
+        let weight = node.catalogue().limits_of(source.tenant).weight();
+        let background = node.background();
+        let pause = background.pace_stored(source.tenant, weight, &batch.copies);
+        background.pace_stored(source.tenant, weight, &batch.foreign_copies);
         let reason = batch
             .postponement
             .or_else(|| full.map(|error| error.to_string()));
         Ok(Stored {
-            pause: pause.unwrap_or(PAUSE_MAX),
+            pause,
             delay_reason: reason,
         })
     }

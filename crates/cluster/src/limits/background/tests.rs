@@ -157,3 +157,13 @@ async fn prefetches_get_more_turns_until_another_tenant_is_steady_or_delayed() {
         assert_eq!(take_turns().len(), 4);
     }
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn stored_copies_are_charged_to_a_throttled_lane() {
+    let background = with_active(&[NOISY, QUIET]);
+    let batch = copies(QUIET, 20 * COPIES_PER_THREAD);
+    assert_eq!(background.pace_stored(NOISY, 1, &batch), Duration::ZERO);
+    assert_eq!(background.pace_stored(NOISY, 1, &batch), WAIT_MAX);
+    let delay = background.delay_of_copies(NOISY, QUIET);
+    assert_eq!(delay + COPIES_BURST, Duration::from_secs(40));
+}
