@@ -329,7 +329,24 @@ impl Background {
         if !self.is_contended(sender) {
             return Duration::ZERO;
         }
-        self.state().copy_lanes.delay(sender, owner, Instant::now())
+        self.state()
+            .copy_lanes
+            .delay(sender, owner, false, Instant::now())
+    }
+
+    /// Whether the sender may add skippable copies through a topic of `owner`. The sender's share grows if their lane is behind.
+    pub fn admits_skippable_copies(&self, sender: TenantId, owner: TenantId) -> bool {
+        if !self.is_contended(sender) {
+            return true;
+        }
+        let delay = self
+            .state()
+            .copy_lanes
+            .delay(sender, owner, true, Instant::now());
+        if !delay.is_zero() {
+            self.note_limited(sender);
+        }
+        delay <= WAIT_MAX
     }
 
     /// The current use of turns.

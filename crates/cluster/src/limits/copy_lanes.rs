@@ -3,6 +3,8 @@
 //! A sender has one rate of copies, and one *lane* for each tenant whose topics it targets. The *debt* of a lane is the time
 //! that its copies take at the whole rate. The lanes with a debt divide the rate equally. A call waits only for the lanes to
 //! which it adds copies.
+//!
+//! *Skippable* copies have lanes of their own, for which no call waits. Routing adds no copies to such a lane while it is far behind.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,7 +17,7 @@ use super::fair_queue::{NoTurn, WAIT_MAX};
 /// How far a lane may be ahead of its part of the rate.
 pub(super) const COPIES_BURST: Duration = Duration::from_millis(250);
 
-/// Once a sender has so many lanes, further owners share one more. The sender's own lane is never shared.
+/// Once a sender has so many lanes, further owners share one more of each kind. The sender's own lane is never shared.
 const LANES_MAX: usize = 64;
 
 /// Copies that a call adds to one lane of its sender.
@@ -25,6 +27,8 @@ pub struct LaneCopies {
     pub owner: TenantId,
     /// A large copy counts several times.
     pub count: u32,
+    /// Whether the topic is left out when it exceeds its rate, instead of delaying the call.
+    pub is_skippable: bool,
 }
 
 /// The copies of one call.
@@ -56,17 +60,24 @@ struct Sender {
 struct Lane {
     /// `None` for the shared lane.
     owner: Option<TenantId>,
+    is_skippable: bool,
     debt: Duration,
 }
 
 impl CopyLanes {
-    /// How long a call would wait that adds copies to the sender's lane for `owner`.
-    pub fn delay(&mut self, sender: TenantId, owner: TenantId, now: Instant) -> Duration {
+    /// How far the sender's lane for `owner` is behind.
+    pub fn delay(
+        &mut self,
+        sender: TenantId,
+        owner: TenantId,
+        is_skippable: bool,
+        now: Instant,
+    ) -> Duration {
         let Some(sender) = self.senders.get_mut(&sender) else {
             return Duration::ZERO;
         };
         sender.repay(now);
-        let debt = sender.lane_of(owner).debt;
+        let debt = sender.lane_of(owner, is_skippable).debt;
         sender.time_to_repay(debt).saturating_sub(COPIES_BURST)
     }
 
@@ -84,8 +95,8 @@ impl CopyLanes {
         sender.repay(now);
         let added = charge.copies.iter().filter(|copies| copies.count > 0);
         let mut largest_debt = Duration::ZERO;
-        for copies in added.clone() {
-            largest_debt = largest_debt.max(sender.lane_of(copies.owner).debt);
+        for copies in added.clone().filter(|copies| !copies.is_skippable) {
+            largest_debt = largest_debt.max(sender.lane_of(copies.owner, false).debt);
         }
         let delay = sender
             .time_to_repay(largest_debt)
@@ -95,7 +106,7 @@ impl CopyLanes {
         }
         for copies in added {
             let debt = Duration::from_secs_f64(f64::from(copies.count) / charge.copies_per_second);
-            sender.lane_of(copies.owner).debt += debt;
+            sender.lane_of(copies.owner, copies.is_skippable).debt += debt;
             sender.paced_until = sender.paced_until.max(now) + debt;
         }
         Ok(delay.min(WAIT_MAX))
@@ -123,16 +134,22 @@ impl Sender {
     }
 
     /// Adds the lane if it is missing.
-    fn lane_of(&mut self, owner: TenantId) -> &mut Lane {
+    fn lane_of(&mut self, owner: TenantId, is_skippable: bool) -> &mut Lane {
+        let position_of = |owner: Option<TenantId>| {
+            self.lanes
+                .iter()
+                .position(|lane| lane.owner == owner && lane.is_skippable == is_skippable)
+        };
         let is_separate = owner == self.tenant
             || self.lanes.len() < LANES_MAX
-            || self.lanes.iter().any(|lane| lane.owner == Some(owner));
+            || position_of(Some(owner)).is_some();
         let owner = is_separate.then_some(owner);
-        let known = self.lanes.iter().position(|lane| lane.owner == owner);
+        let known = position_of(owner);
         let position = known.unwrap_or(self.lanes.len());
         if known.is_none() {
             self.lanes.push(Lane {
                 owner,
+                is_skippable,
                 debt: Duration::ZERO,
             });
         }
@@ -159,6 +176,7 @@ mod tests {
             .map(|owner| LaneCopies {
                 owner: tenant(*owner),
                 count,
+                is_skippable: false,
             })
             .collect();
         let charge = Charge {

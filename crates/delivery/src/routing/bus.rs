@@ -101,6 +101,7 @@ impl Routing<'_> {
                     late_ms,
                     ..Input::new(&json, resolution.now_ms)
                 };
+                resolution.has_several_receivers = has_several_receivers(rule.targets.iter());
                 resolution.apply_rule(rule, &input).await?;
                 resolution.apply_forwarded(input).await?;
                 resolution.finish().await
@@ -221,6 +222,7 @@ impl Resolution<'_> {
             self.routing.source.tenant,
         );
         let _memory = slots.enter(tenant, json.len() * PARSED_BYTES).await;
+        self.has_several_receivers = false;
         let input = Input::new(json, self.now_ms);
         self.apply_bus(bus, &input).await?;
         self.apply_forwarded(input).await
@@ -246,10 +248,15 @@ impl Resolution<'_> {
         self.overflow.may_skip = [self.routing.source, bus]
             .iter()
             .any(|bus| skips_full_subscribers(node, bus));
-        for position in self.matching_rules(&plan, input).await? {
-            if plan.rules[position].record.is_enabled {
-                self.apply_rule(&plan.rules[position], input).await?;
-            }
+        let mut positions = self.matching_rules(&plan, input).await?;
+        positions.retain(|position| plan.rules[*position].record.is_enabled);
+        self.has_several_receivers |= has_several_receivers(
+            positions
+                .iter()
+                .flat_map(|position| &plan.rules[*position].targets),
+        );
+        for position in positions {
+            self.apply_rule(&plan.rules[position], input).await?;
         }
         Ok(())
     }
@@ -376,6 +383,16 @@ impl Resolution<'_> {
         self.fail(&delivery(rule, target, &payload), &fault).await?;
         Ok(Err(fault))
     }
+}
+
+/// Each tenant is one receiver. So is each bus, because its rules are applied later.
+fn has_several_receivers<'a>(mut targets: impl Iterator<Item = &'a PlannedTarget>) -> bool {
+    let Some(first) = targets.next() else {
+        return false;
+    };
+    targets.any(|target| {
+        target.address.tenant != first.address.tenant || target.address.kind == TargetKind::Bus
+    })
 }
 
 /// A value that is no valid `MessageGroupId` gets a group all the same.

@@ -53,6 +53,8 @@ pub(super) struct Resolution<'a> {
     pub forwarded: Vec<Arc<QueueRecord>>,
     /// Of the routes that are being added.
     pub overflow: Overflow,
+    /// Whether the event has targets of several tenants, or a bus and another target.
+    pub has_several_receivers: bool,
     pub decisions: Decisions,
     foreign_topics: ForeignTopics,
     tests: u64,
@@ -95,6 +97,7 @@ impl<'a> Resolution<'a> {
             bodies: Bodies::default(),
             forwarded: Vec::new(),
             overflow: Overflow::default(),
+            has_several_receivers: false,
             decisions: Decisions::default(),
             foreign_topics: ForeignTopics::default(),
             tests: 0,

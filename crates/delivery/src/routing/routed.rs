@@ -23,8 +23,15 @@ pub struct Routed {
     pub needs_current_catalogue: bool,
     /// For its bodies and routes; to be kept until they are stored.
     pub memory: BodyCharge,
-    /// For the index of each body that goes through another tenant's topic, that tenant.
-    pub topic_owners: BTreeMap<u16, TenantId>,
+    /// For the index of each body that goes through another tenant's topic, the lane of its copies.
+    pub(super) topic_lanes: BTreeMap<u16, TopicLane>,
+}
+
+/// The fields of [`LaneCopies`] that select a lane.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct TopicLane {
+    pub owner: TenantId,
+    pub is_skippable: bool,
 }
 
 impl Routed {
@@ -33,19 +40,23 @@ impl Routed {
         self.copy_sizes(&self.emission.routes).map(u64::from).sum()
     }
 
-    /// What an event counts for pacing. The first copy is free, like a send.
+    /// What an event counts for pacing. The first copy that could delay it is free, like a send.
     pub fn copies_of_event(&self, sender: TenantId) -> Vec<LaneCopies> {
         let mut copies = Vec::new();
         let mut has_free_copy = true;
         for routes in self.routes_by_lane() {
             let mut sizes = self.copy_sizes(routes);
-            if has_free_copy {
+            if has_free_copy && !self.is_skippable(&routes[0]) {
                 has_free_copy = sizes.next().is_none();
             }
             let count: u32 = sizes.map(|bytes| 1 + bytes / BYTES_PER_COPY as u32).sum();
             if count > 0 {
                 let owner = self.topic_owner(&routes[0]).unwrap_or(sender);
-                copies.push(LaneCopies { owner, count });
+                copies.push(LaneCopies {
+                    owner,
+                    count,
+                    is_skippable: self.is_skippable(&routes[0]),
+                });
             }
         }
         copies
@@ -58,11 +69,13 @@ impl Routed {
             LaneCopies {
                 owner: self.topic_owner(&routes[0]).unwrap_or(sender),
                 count: (routes.len() as u64 + bytes / BYTES_PER_COPY as u64) as u32,
+                is_skippable: self.is_skippable(&routes[0]),
             }
         });
         let minimum = LaneCopies {
             owner: sender,
             count: 1,
+            is_skippable: false,
         };
         copies.chain(self.emission.routes.is_empty().then_some(minimum))
     }
@@ -73,14 +86,22 @@ impl Routed {
     }
 
     fn topic_owner(&self, route: &EmitRoute) -> Option<TenantId> {
-        self.topic_owners.get(&route.body).copied()
+        self.topic_lane(route).map(|lane| lane.owner)
+    }
+
+    fn is_skippable(&self, route: &EmitRoute) -> bool {
+        self.topic_lane(route).is_some_and(|lane| lane.is_skippable)
+    }
+
+    fn topic_lane(&self, route: &EmitRoute) -> Option<TopicLane> {
+        self.topic_lanes.get(&route.body).copied()
     }
 
     /// Groups consecutive routes that are paced in the same lane. No group is empty.
     fn routes_by_lane(&self) -> impl Iterator<Item = &[EmitRoute]> {
         self.emission
             .routes
-            .chunk_by(move |left, right| self.topic_owner(left) == self.topic_owner(right))
+            .chunk_by(move |left, right| self.topic_lane(left) == self.topic_lane(right))
     }
 
     fn copy_sizes(&self, routes: &[EmitRoute]) -> impl Iterator<Item = u32> {

@@ -15,10 +15,14 @@ use hikyaku_sns::request::WireMessage;
 use super::RoutingError;
 use super::fault::Fault;
 use super::resolution::{Delivery, DeliveryError, Resolution, TESTS_PER_ROUTE};
+use super::routed::TopicLane;
 
 use crate::costs::SIGNED_COST;
 use crate::records::facts_of;
 use crate::{FanOut, Plan};
+
+/// A topic with more subscriptions is *wide*. On a bus that skips, its copies do not delay the targets of other tenants.
+const ORDINARY_SUBSCRIPTIONS_MAX: usize = 100;
 
 impl Resolution<'_> {
     /// The target counts as delivered at once. Its copies count for their subscriptions.
@@ -41,11 +45,31 @@ impl Resolution<'_> {
         };
         let message = Message::check(&given, facts_of(&topic))
             .map_err(|error| Fault::rejected(&error.message))?;
-        self.check_pace(topic.tenant)?;
         let plan = self
             .topic_plan(topic.descriptor.id)
             .await
             .ok_or(Fault::Missing)?;
+        let sender = self.routing.source.tenant;
+        let lane = TopicLane {
+            owner: topic.tenant,
+            is_skippable: self.overflow.may_skip
+                && self.has_several_receivers
+                && topic.tenant != sender
+                && plan.subscriptions.len() > ORDINARY_SUBSCRIPTIONS_MAX,
+        };
+        let node = self.routing.node;
+        if !lane.is_skippable {
+            self.check_pace(lane.owner)?;
+        } else if !node
+            .background()
+            .admits_skippable_copies(sender, lane.owner)
+        {
+            // Returning the fault would make every such event wait for a read barrier.
+            let fault =
+                Fault::rejected("the topic has too many subscriptions for this rate of events");
+            self.fail(delivery, &fault).await?;
+            return Ok(());
+        }
         let topic_arn = self.routing.canonical_arn(delivery.sender, delivery.target);
         let mut memory = BodyCharge::default();
         let charged = memory.grow_to(
@@ -79,8 +103,8 @@ impl Resolution<'_> {
         let body = self
             .bodies
             .add_publication(publication.encode(), size_bytes)?;
-        if topic.tenant != self.routing.source.tenant {
-            self.routed.topic_owners.insert(body, topic.tenant);
+        if topic.tenant != sender {
+            self.routed.topic_lanes.insert(body, lane);
         }
         let overflow = Overflow {
             // Otherwise the owner of one topic could stop a bus that skips, for all its targets.

@@ -497,6 +497,7 @@ async fn copies_through_another_tenants_topic_delay_only_the_ticks_for_that_tena
     let copies = LaneCopies {
         owner: tenant(BOB),
         count: 40_000,
+        is_skippable: false,
     };
     group.node.pace_copies(tenant(ALICE), &[copies]).unwrap();
 
@@ -523,6 +524,7 @@ async fn a_tick_for_a_paced_topic_fires_long_before_it_can_expire() {
     let copies = LaneCopies {
         owner: tenant(BOB),
         count: 500_000,
+        is_skippable: false,
     };
     group.node.pace_copies(tenant(ALICE), &[copies]).unwrap();
 

@@ -170,6 +170,7 @@ async fn a_bus_that_skips_delivers_to_the_topic_of_a_throttled_tenant() {
     let copies = LaneCopies {
         owner: tenant(BOB),
         count: 55_000,
+        is_skippable: false,
     };
     fixture.0.node.pace_copies(tenant(BOB), &[copies]).unwrap();
 
@@ -237,6 +238,7 @@ fn many_copies_for_bob() -> LaneCopies {
     LaneCopies {
         owner: tenant(BOB),
         count: 500_000,
+        is_skippable: false,
     }
 }
 
@@ -255,5 +257,35 @@ async fn a_wide_topic_does_not_throttle_the_other_targets_of_a_bus_that_skips() 
     put_small_event(&fixture).await;
 
     assert_eq!(fixture.drain(ALICE, "free").await, ["1"]);
+    assert_eq!(fixture.drain(BOB, "q0").await.len(), 1);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_wide_topic_that_is_far_behind_is_left_out_only_with_skip_and_other_receivers() {
+    let fixture = start_with_topic_of_bob(WIDE).await;
+    let copies = LaneCopies {
+        is_skippable: true,
+        ..many_copies_for_bob()
+    };
+    fixture
+        .0
+        .node
+        .pace_copies(tenant(ALICE), &[copies])
+        .unwrap();
+
+    for value in ["Reject", "Skip"] {
+        let bus = json!({ "Name": "default", "Attributes": { "Hikyaku.OnFullSubscriber": value } });
+        fixture.operate(ALICE, "UpdateBus", bus).await;
+        put_small_event(&fixture).await;
+        let statistics = statistics_of(&fixture, "default").await;
+        let failed = statistics.rules["r"].targets["b"].counts.failed;
+        assert_eq!(failed > 0, value == "Skip", "{value}");
+    }
+    assert_eq!(fixture.drain(ALICE, "free").await, ["1", "1"]);
+    assert_eq!(fixture.drain(BOB, "q0").await.len(), 1);
+
+    let own_target = json!({ "Rule": "r", "Ids": ["a"] });
+    fixture.events(ALICE, "RemoveTargets", own_target).await;
+    put_small_event(&fixture).await;
     assert_eq!(fixture.drain(BOB, "q0").await.len(), 1);
 }

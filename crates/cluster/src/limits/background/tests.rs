@@ -14,7 +14,11 @@ const NOISY: TenantId = TenantId::DEFAULT;
 const QUIET: TenantId = TenantId::SYSTEM;
 
 fn copies(owner: TenantId, count: u32) -> [LaneCopies; 1] {
-    [LaneCopies { owner, count }]
+    [LaneCopies {
+        owner,
+        count,
+        is_skippable: false,
+    }]
 }
 
 fn with_active(tenants: &[TenantId]) -> Background {

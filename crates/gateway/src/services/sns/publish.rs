@@ -248,7 +248,16 @@ async fn pace(
     let copies: usize = (0..messages.len()).map(copies_of).sum();
     let count = u32::try_from(copies).unwrap_or(u32::MAX);
     let owner = plan.topic.tenant;
-    pace_copies(call, owner, &[LaneCopies { owner, count }]).await
+    pace_copies(
+        call,
+        owner,
+        &[LaneCopies {
+            owner,
+            count,
+            is_skippable: false,
+        }],
+    )
+    .await
 }
 
 async fn match_subscriptions(
