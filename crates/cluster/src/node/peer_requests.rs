@@ -297,6 +297,8 @@ impl NodeCalls for PeerRequestHandler {
         use wire::counts_response::Result as Answer;
         Box::pin(async move {
             let handle = self.view.router.partition(PartitionId(request.partition));
+            // A caller that lists partitions ignores `result`.
+            let handle = handle.filter(|_| request.partitions.is_empty());
             let queue = QueueId(request.queue);
             let result = match handle.filter(|handle| handle.leadership().serving) {
                 Some(handle) if request.by_group => {

@@ -291,6 +291,15 @@ impl PartitionHandle {
         counts.unwrap_or_default()
     }
 
+    /// Like [`Self::counts`], without ages, noisy groups and quiet counts.
+    pub(crate) fn counts_for_polls(&self, queue: QueueId) -> Counts {
+        let now = self.clock.now_ms().unwrap_or(0);
+        let counts = self
+            .group
+            .with_machine(|machine| machine.0.counts_for_polls(queue, now));
+        counts.unwrap_or_default()
+    }
+
     /// Counts the messages of every queue that has some here, at log time `now_ms`. Visits all of them: for
     /// metrics only.
     pub fn all_counts(&self, now_ms: u64) -> Vec<(QueueId, Counts)> {

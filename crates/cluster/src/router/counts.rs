@@ -38,7 +38,7 @@ impl Router {
     }
 
     /// Counts a queue's messages in several partitions, with one request per node. A partition is missing if its leader
-    /// does not respond at once.
+    /// does not respond at once. The counts may lack ages, noisy groups and quiet counts.
     pub(crate) async fn peek_each(
         &self,
         partitions: &[PartitionId],
@@ -106,7 +106,8 @@ impl Router {
     /// The counts of a partition, if this node leads it and reaches a majority.
     fn counts_here(&self, partition: PartitionId, queue: QueueId) -> Option<Counts> {
         let handle = self.partition(partition)?;
-        (handle.leadership().serving && !handle.is_cut_off()).then(|| handle.counts(queue))
+        (handle.leadership().serving && !handle.is_cut_off())
+            .then(|| handle.counts_for_polls(queue))
     }
 
     /// The response to another node's [`Self::peek_each`].

@@ -216,6 +216,11 @@ impl Partition {
         self.slice(queue).map(|slice| slice.counts(now))
     }
 
+    /// Like [`Self::counts`], without ages, noisy groups and quiet counts. Finding those can visit thousands of messages.
+    pub fn counts_for_polls(&self, queue: QueueId, now: u64) -> Option<Counts> {
+        self.slice(queue).map(|slice| slice.counts_for_polls(now))
+    }
+
     /// The messages of a look at `now`. Nothing is handed out.
     pub fn peek(&self, queue: QueueId, look: &Look, now: u64) -> PeekPage {
         if look.filter == PeekFilter::OutboxHeads {

@@ -247,6 +247,20 @@ impl Messages {
         either!(self, it => it.expire(now, dead_lettering));
     }
 
+    /// See [`crate::Partition::counts_for_polls`].
+    pub fn counts_for_polls(&self, now: u64) -> Counts {
+        let (in_flight, delayed) = match self {
+            Self::Standard(standard) => standard.tracked().waiting_at(now),
+            Self::Fifo(fifo) => fifo.waiting_at(now),
+        };
+        Counts {
+            visible: self.len() - in_flight - delayed,
+            in_flight,
+            delayed,
+            ..Counts::default()
+        }
+    }
+
     pub fn counts(&self, now: u64) -> Counts {
         let oldest = either!(self, it => it.waiting_since());
         let ((in_flight, delayed), noisy, oldest_quiet) = match self {

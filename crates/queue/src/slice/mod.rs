@@ -45,7 +45,7 @@ use crate::messages::scheduled::{Scheduled, ScheduledMessages};
 use crate::messages::tracked::TrackedMessage;
 use crate::options::{Priority, QueueOptions};
 use crate::replay::{ReplayOrder, ReplayState};
-use counts::Counts;
+use counts::{Counts, QuietCounts};
 use dead_lettering::{CarriedOptions, RemovedMessage};
 use debounce::DebouncedIds;
 use deduplication::Deduplication;
@@ -453,6 +453,18 @@ impl Slice {
     }
 
     pub fn counts(&self, now: u64) -> Counts {
+        self.sum_counts(now, Messages::counts)
+    }
+
+    /// See [`crate::Partition::counts_for_polls`].
+    pub fn counts_for_polls(&self, now: u64) -> Counts {
+        Counts {
+            quiet: QuietCounts::default(),
+            ..self.sum_counts(now, Messages::counts_for_polls)
+        }
+    }
+
+    fn sum_counts(&self, now: u64, count: impl Fn(&Messages, u64) -> Counts) -> Counts {
         let delayed =
             self.scheduled_count() - self.keyed_timers().map_or(0, KeyedTimers::tombstones);
         let mut counts = Counts {
@@ -463,7 +475,9 @@ impl Slice {
         };
         counts.quiet.in_flight = counts.in_flight;
         counts.quiet.delayed = delayed;
-        self.by_priority().for_each(|it| counts.add(it.counts(now)));
+        for messages in self.by_priority() {
+            counts.add(count(messages, now));
+        }
         counts
     }
 

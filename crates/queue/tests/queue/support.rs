@@ -390,6 +390,17 @@ impl Queue {
     /// Visible, in flight, delayed.
     pub fn counts(&self, now: u64) -> (u64, u64, u64) {
         let counts: Counts = self.partition.counts(self.descriptor.id, now).unwrap();
+        let for_polls = Counts {
+            visible: counts.visible,
+            held: counts.held,
+            in_flight: counts.in_flight,
+            delayed: counts.delayed,
+            ..Counts::default()
+        };
+        assert_eq!(
+            self.partition.counts_for_polls(self.descriptor.id, now),
+            Some(for_polls)
+        );
         (counts.visible, counts.in_flight, counts.delayed)
     }
 }

@@ -87,7 +87,13 @@ impl LeaderTask {
             if !machine.0.has_candidate(queue, now_ms) {
                 return None;
             }
-            Some(machine.0.counts(queue, now_ms)?.receivable().max(1))
+            Some(
+                machine
+                    .0
+                    .counts_for_polls(queue, now_ms)?
+                    .receivable()
+                    .max(1),
+            )
         })
     }
 
