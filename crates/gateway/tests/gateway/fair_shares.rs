@@ -265,12 +265,19 @@ async fn incomplete_requests_with_a_tenants_key_id_take_neither_its_memory_nor_a
 async fn a_burst_of_long_polls_waits_for_turns_and_another_tenant_does_not() {
     let server = server_with(GatewayLimits::default()).await;
     let mut bob = server.client().await;
+    // The first poll of each queue goes to the leader.
+    let mut alice = server.client().await;
+    for number in 0..100 {
+        let queue = json!({ "QueueName": number.to_string() });
+        act(&mut alice, ALICE, "CreateQueue", queue).await;
+    }
     // These writes make Bob a steady tenant.
     for _ in 0..10 {
         act(&mut bob, BOB, "SendMessage", message(1)).await;
     }
-    let polls = join_all((0..100).map(|_| async {
-        act(&mut server.client().await, ALICE, "ReceiveMessage", poll(1)).await
+    let polls = join_all((0..100).map(async |number: u32| {
+        let poll = json!({ "QueueUrl": number.to_string(), "WaitTimeSeconds": 1 });
+        act(&mut server.client().await, ALICE, "ReceiveMessage", poll).await
     }));
     let quiet = async {
         sleep(Duration::from_millis(1)).await;
@@ -289,4 +296,21 @@ async fn a_burst_of_long_polls_waits_for_turns_and_another_tenant_does_not() {
     };
     let (polls, ()) = tokio::join!(polls, quiet);
     assert!(polls.iter().all(|it| *it == json!({})));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn the_polls_of_an_idle_queue_hold_no_turns() {
+    let server = server_with(GatewayLimits::default()).await;
+    let mut bob = server.client().await;
+    for _ in 0..10 {
+        act(&mut bob, BOB, "SendMessage", message(1)).await;
+    }
+
+    join_all((0..100).map(|_| async {
+        act(&mut server.client().await, ALICE, "ReceiveMessage", poll(1)).await
+    }))
+    .await;
+
+    let waited = bob.metric("hikyaku_fair_queue_wait_seconds_total").await;
+    assert_eq!(waited, 0.0);
 }
