@@ -152,6 +152,9 @@ impl Delays {
             for tenant in &findings.steady {
                 requests.note_steady(*tenant);
             }
+            for tenant in &findings.delayed {
+                requests.yield_to(*tenant);
+            }
         }
     }
 }

@@ -137,6 +137,14 @@ impl FairQueue {
         state.steady.note(tenant, now);
     }
 
+    /// Acts on a tenant that is delayed anywhere in the cluster, if the window is full of other tenants' requests.
+    pub(super) fn yield_to(&self, delayed: TenantId) {
+        let mut state = self.state();
+        if state.scheduler.only_others_lack_slots(delayed) {
+            state.window.note_delay(Instant::now());
+        }
+    }
+
     /// Delays a throttling error while several tenants are active.
     pub async fn delay_throttled(&self) {
         if self.state().activity.is_contended(Instant::now()) {
@@ -158,6 +166,9 @@ impl FairQueue {
         if state.is_wide(tenant, now) {
             write.slots /= f64::from(WIDE_FACTOR);
         }
+        write.unqueued_latency = write
+            .unqueued_latency
+            .mul_f64(state.window.target_fraction(now));
         let (slots, _) = state.scheduler.slots();
         let is_full = state.scheduler.lacks_slots();
         state.window.adapt(write, Usage { slots, is_full });

@@ -197,6 +197,12 @@ impl<W> Scheduler<W> {
         !self.ready.is_empty()
     }
 
+    /// Whether requests wait for slots, and none of them belongs to this tenant.
+    pub fn only_others_lack_slots(&self, tenant: TenantId) -> bool {
+        let flow = self.flows.get(&tenant);
+        self.lacks_slots() && flow.is_none_or(|flow| flow.waiting.is_empty())
+    }
+
     /// Starts a request that need not wait. Otherwise the caller passes it to [`Self::enqueue`].
     pub fn try_start(
         &mut self,

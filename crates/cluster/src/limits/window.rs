@@ -16,6 +16,16 @@ const TARGET_MIN: Duration = Duration::from_millis(6);
 /// How often unused slots are removed.
 const PERIOD: Duration = Duration::from_secs(1);
 
+/// What the report of a delay leaves of the target, and what several reports leave: about the baseline.
+const TARGET_REDUCTION: f64 = 2.0 / 3.0;
+const TARGET_FRACTION_MIN: f64 = 1.0 / 3.0;
+
+/// Reports that are closer together may stem from one delay.
+const REDUCTION_INTERVAL: Duration = Duration::from_millis(750);
+
+/// The fraction of the target that returns in each second.
+const RECOVERY_PER_SECOND: f64 = 0.05;
+
 /// The most slots that the window has above its minimum.
 const EXTRA_SLOTS_MAX: f64 = 8_192.0;
 
@@ -46,6 +56,10 @@ pub struct Window {
     period_began_at: Instant,
     /// The most slots that were in use in this period.
     peak_slots: u64,
+    /// When a delay of another tenant last counted.
+    delayed_at: Option<Instant>,
+    /// When the target was last lowered, and to what fraction.
+    reduction: Option<(Instant, f64)>,
 }
 
 impl Window {
@@ -55,6 +69,8 @@ impl Window {
             mean_target: Duration::ZERO,
             period_began_at: now,
             peak_slots: 0,
+            delayed_at: None,
+            reduction: None,
         }
     }
 
@@ -79,6 +95,31 @@ impl Window {
             let change = write.slots * margin.max(-1.0);
             self.extra_slots = (self.extra_slots + change).clamp(0.0, EXTRA_SLOTS_MAX);
         }
+    }
+
+    /// Aims at a shorter queue while another tenant stays delayed. A process whose writes have all met a queue has too
+    /// high a baseline, which only such delays reveal.
+    pub fn note_delay(&mut self, now: Instant) {
+        let gap = self
+            .delayed_at
+            .map_or(Duration::MAX, |delayed_at| now - delayed_at);
+        if gap < REDUCTION_INTERVAL {
+            return;
+        }
+        self.delayed_at = Some(now);
+        // An isolated delay, such as one slow flush, shows no standing queue.
+        if gap <= 2 * REDUCTION_INTERVAL {
+            let fraction = self.target_fraction(now) * TARGET_REDUCTION;
+            self.reduction = Some((now, fraction.max(TARGET_FRACTION_MIN)));
+        }
+    }
+
+    /// The fraction of the usual target that applies now.
+    pub fn target_fraction(&self, now: Instant) -> f64 {
+        self.reduction.map_or(1.0, |(lowered_at, fraction)| {
+            let recovered = RECOVERY_PER_SECOND * (now - lowered_at).as_secs_f64();
+            (fraction + recovered).min(1.0)
+        })
     }
 
     /// Removes the slots that were not used in the last period.

@@ -24,7 +24,7 @@ const LINK_LATENCY: Duration = Duration::from_millis(1);
 const LINK_BYTES_PER_SECOND: u64 = 1_400_000;
 const FLOOD_BYTES: u64 = 600;
 const FLOOD_CLIENTS: u32 = 300;
-const FLOOD_ROUNDS: u32 = 8;
+const FLOOD_ROUNDS: u32 = 28;
 
 /// The pause after each send of the steady tenant.
 const STEADY_PAUSE: Duration = Duration::from_millis(40);

@@ -116,15 +116,18 @@ impl DemandReports {
         self.view
             .background
             .inform(parse_tenants(&response.active_tenants));
-        // A leader before 0.22.0 knows no delays, so any active tenant may be delayed.
-        let delayed = match response.reports_delays {
-            true => &response.delayed_tenants,
-            false => &response.active_tenants,
-        };
-        self.view.router.delays.learn(&Findings {
-            steady: parse_tenants(&response.steady_tenants),
-            delayed: parse_tenants(delayed),
-        });
+        if response.reports_delays {
+            self.view.router.delays.learn(&Findings {
+                steady: parse_tenants(&response.steady_tenants),
+                delayed: parse_tenants(&response.delayed_tenants),
+            });
+        } else {
+            // A leader before 0.22.0 knows no delays, so background work may delay any active tenant.
+            self.view.background.learn(&Findings {
+                steady: Vec::new(),
+                delayed: parse_tenants(&response.active_tenants),
+            });
+        }
         Some(response.tenants.iter().map(shares_from_wire).collect())
     }
 

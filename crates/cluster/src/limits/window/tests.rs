@@ -59,3 +59,25 @@ async fn a_very_slow_write_takes_only_its_own_slots() {
     window.adapt(write, Usage { slots, is_full });
     assert_eq!(window.extra_slots(), slots - 3);
 }
+
+#[test]
+fn only_lasting_delays_lower_the_target_until_it_recovers() {
+    let start = Instant::now();
+    let mut window = Window::new(start);
+    let percent_at = |window: &Window, now| (100.0 * window.target_fraction(now)).round();
+    for (millis, expected) in [
+        (0, 100.0),
+        (500, 100.0),
+        (3_000, 100.0),
+        (4_000, 67.0),
+        (4_500, 69.0),
+        (5_000, 48.0),
+        (6_000, 35.0),
+        (7_000, 33.0),
+    ] {
+        let now = start + Duration::from_millis(millis);
+        window.note_delay(now);
+        assert_eq!(percent_at(&window, now), expected, "at {millis} ms");
+    }
+    assert_eq!(percent_at(&window, start + Duration::from_secs(21)), 100.0);
+}
