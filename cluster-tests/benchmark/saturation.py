@@ -30,7 +30,7 @@ from tenancy import CONNECTIONS
 GENERATORS = 2
 # The messages that wait before a measurement.
 QUEUE_BACKLOG = 20_000
-WEBHOOK_BACKLOG = 5_000
+WEBHOOK_BACKLOG = 20_000
 BATCH_SIZE = 10
 
 
