@@ -141,7 +141,7 @@ async fn run<J: Job>(view: Arc<ClusterView>, slots: [Arc<Semaphore>; 2], mut job
                 .background
                 .turn(tenant, weight, items * limits.item_bytes)
                 .await;
-            turn.run(pin!(job.step(items)), || false).await
+            turn.run(pin!(job.step(items))).await
         };
         items_max = limits.items;
         let (pause, reason) = match step {

@@ -338,9 +338,7 @@ impl Pipeline<'_> {
             let charge = |cost| self.turn.charge(cost);
             let executing = pin!(charge_for_policies(executing, charge));
             let executing = pin!(cpu_bound::drive(request.bytes as usize, executing));
-            self.turn
-                .run(executing, || !self.connection.is_busy())
-                .await
+            self.turn.run(executing).await
         };
         let response_bytes = result.as_ref().map_or(0, |output| output.body.len());
         self.turn

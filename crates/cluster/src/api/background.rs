@@ -25,7 +25,7 @@ impl Node {
     ) -> F::Output {
         let weight = self.catalogue().limits_of(tenant).weight();
         let turn = self.view().background.turn(tenant, weight, bytes).await;
-        turn.run(pin!(job), || false).await
+        turn.run(pin!(job)).await
     }
 
     /// Charges a tenant for copies that the relay will deliver, and returns how long their publish has to wait.

@@ -295,21 +295,14 @@ impl Turn {
     }
 
     /// Runs a request, and lets its turn lapse if it takes long.
-    pub async fn run<F: Future>(
-        &self,
-        mut request: Pin<&mut F>,
-        is_long_poll: impl FnOnce() -> bool,
-    ) -> F::Output {
+    pub async fn run<F: Future>(&self, mut request: Pin<&mut F>) -> F::Output {
         if let Some(cost) = self.cost() {
             let lapsed = Box::pin(async {
                 if self.cost().is_none() {
                     // The request has let its turn lapse before it began to wait.
                     std::future::pending::<()>().await;
                 }
-                sleep(POLL_TURN + Duration::from_millis(cost).min(TURN_EXTENSION_MAX)).await;
-                if !is_long_poll() {
-                    sleep(TURN - POLL_TURN + self.extension()).await;
-                }
+                sleep(TURN + time_for_cost(cost) + self.extension()).await;
             });
             tokio::select! {
                 biased;
@@ -318,6 +311,18 @@ impl Turn {
             }
         }
         request.await
+    }
+
+    /// Lets the turn of a long poll lapse once the poll is probably parked.
+    pub async fn lapse_when_parked(&self) {
+        let Some(cost) = self.cost() else {
+            return;
+        };
+        // A wide window has room for more small polls than can arrive in that time, so a timer would limit nothing.
+        if cost > 1 || !self.is_wide() {
+            Box::pin(sleep(POLL_TURN + time_for_cost(cost))).await;
+        }
+        self.lapse();
     }
 
     /// Ends the turn, and charges its tenant for a response of this size.
@@ -343,15 +348,21 @@ impl Turn {
     /// Lets a turn last twice the target latency, so that the window counts ordinary requests until they complete.
     /// A turn grows no more than the window has, so stuck requests never free their slots at a lower rate.
     fn extension(&self) -> Duration {
+        if self.is_wide() {
+            return TURN_EXTENSION_MAX;
+        }
         self.taken().as_ref().map_or(Duration::ZERO, |taken| {
-            if taken.grant.as_ref().is_some_and(|grant| grant.is_wide) {
-                return TURN_EXTENSION_MAX;
-            }
             let state = taken.queue.state();
             let longest = TURN * state.scheduler.window_factor();
             let length = longest.min(2 * state.window.mean_target());
             length.saturating_sub(TURN).min(TURN_EXTENSION_MAX)
         })
+    }
+
+    fn is_wide(&self) -> bool {
+        let taken = self.taken();
+        let grant = taken.as_ref().and_then(|taken| taken.grant.as_ref());
+        grant.is_some_and(|grant| grant.is_wide)
     }
 
     fn cost(&self) -> Option<u64> {
@@ -369,6 +380,10 @@ impl Turn {
     fn taken(&self) -> MutexGuard<'_, Option<Taken>> {
         self.0.lock()
     }
+}
+
+fn time_for_cost(cost: u64) -> Duration {
+    Duration::from_millis(cost).min(TURN_EXTENSION_MAX)
 }
 
 impl Taken {
@@ -525,9 +540,30 @@ mod tests {
         tokio::select! {
             biased;
             () = sleep(WAIT_MAX) => {}
-            () = turn.run(Pin::new(&mut request), || true) => unreachable!(),
+            () = turn.run(Pin::new(&mut request)) => unreachable!(),
         }
         assert_eq!(polls, 1);
+    }
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn no_timer_wakes_a_small_request_beside_nearly_idle_tenants() {
+        let queue = Arc::new(FairQueue::default());
+        queue.note_activity(TenantId::SYSTEM);
+        let turn = take(&queue, Work::Receive).await.unwrap();
+        let mut polls = 0;
+        let mut request = poll_fn(|_| {
+            polls += 1;
+            Poll::<()>::Pending
+        });
+        tokio::select! {
+            biased;
+            () = sleep(TURN_EXTENSION_MAX) => {}
+            () = turn.run(Pin::new(&mut request)) => unreachable!(),
+        }
+        assert_eq!((polls, turn.cost()), (1, Some(1)));
+
+        assert!(turn.lapse_when_parked().now_or_never().is_some());
+        assert_eq!(turn.cost(), None);
     }
 
     #[tokio::test(crate = "seeded", start_paused = true)]
@@ -536,9 +572,14 @@ mod tests {
             let queue = contended();
             let slow = take(&queue, LARGE).await.unwrap();
             let expected = lasts + Duration::from_millis(slow.cost().unwrap());
-            let never = pin!(pending::<()>());
+            let never = pin!(async {
+                if is_long_poll {
+                    slow.lapse_when_parked().await;
+                }
+                pending::<()>().await;
+            });
             tokio::select! {
-                () = slow.run(never, || is_long_poll) => unreachable!(),
+                () = slow.run(never) => unreachable!(),
                 next = take(&queue, LARGE) => assert!(next.is_ok()),
             }
             assert_eq!(queue.waits(), (0, expected));

@@ -178,7 +178,7 @@ impl Lane<'_> {
         if batch.is_empty() {
             return Ok(());
         }
-        turn.run(pin!(self.attempt(to, batch)), || false).await?;
+        turn.run(pin!(self.attempt(to, batch))).await?;
         self.node.background().note_progress(owner);
         Ok(())
     }

@@ -308,11 +308,6 @@ impl CountedConnection {
         self.connection.is_busy.store(is_busy, Ordering::Relaxed);
     }
 
-    /// Whether a request other than a long poll is in progress.
-    pub(crate) fn is_busy(&self) -> bool {
-        self.connection.is_busy.load(Ordering::Relaxed)
-    }
-
     /// Whether this connection has to make room for another.
     pub(crate) fn is_evicted(&self) -> bool {
         self.connection.is_evicted.load(Ordering::Relaxed)

@@ -50,7 +50,7 @@ async fn stalled_jobs_delay_no_other_tenant_and_give_up_their_slots() {
     let background = with_active(&[NOISY, QUIET]);
     let mut stalled = pin!(join_all((0..30).map(|_| async {
         let turn = background.turn(NOISY, 1, 20 << 10).await;
-        turn.run(pin!(pending::<()>()), || false).await;
+        turn.run(pin!(pending::<()>())).await;
     })));
     assert!(stalled.as_mut().now_or_never().is_none());
     assert_eq!(background.load().waiting, 22);

@@ -146,7 +146,7 @@ impl Pusher {
         let began = Instant::now();
         let request = request_for(BATCH);
         let mut receiving = Box::pin(self.node.prefetch(&self.buffer, request, last.next_bytes()));
-        let received = turn.run(receiving.as_mut(), || false).await;
+        let received = turn.run(receiving.as_mut()).await;
         let messages = received.ok()?;
         let received_at = Instant::now();
         let sizes = messages.sizes();

@@ -95,7 +95,11 @@ async fn take(
         {
             call.turn.lapse();
         }
-        call.stopping().await;
+        tokio::select! {
+            biased;
+            () = call.turn.lapse_when_parked() => call.stopping().await,
+            () = call.stopping() => {}
+        }
         if !call.connection.is_some_and(|it| it.is_evicted()) {
             call.metrics.count_ended_poll();
         }
