@@ -20,6 +20,7 @@ from idle_polls import IdlePolls, idle_polls
 from measure import OVERRUN_SECONDS, describe_ratios, read_counters
 from peer_calls import CountingCluster
 from processes import BenchmarkError, Command, read_lines, spawn, wait_until
+from rounds import describe_rounds, is_undecided
 from saturation import BusyLoad, Meter, Run, Sample, saturate
 from signed import send_all
 from tenancy import CONNECTIONS
@@ -134,27 +135,30 @@ class PollBenchmark:
         yield Figure("CPU time without polls, cores", spread, f"servers {idle_cores:.3f}")
         has_neighbour = "throughput" in arguments.poll_rows
         failures = 0
-        rounds = []
-        for number in range(arguments.rounds if has_neighbour else 1):
+        ratios: list[float] = []
+        shares = []
+        while len(ratios) < arguments.rounds or is_undecided(ratios, THROUGHPUT_TARGET, arguments.lead):
             with idle_polls(cluster, tenant, queues, arguments.idle_polls) as polls:
                 time.sleep(SETTLE_SECONDS)
-                if number == 0:
+                if not ratios:
                     yield Figure("CPU time with only idle polls, cores", spread, self.describe_cpu(cluster, polls))
                     kib = (memory_bytes(cluster) - bytes_before) / arguments.idle_polls / 1024
                     target = f"at most {MEMORY_TARGET_KIB}"
                     yield Figure("memory per idle poll, KiB", spread, f"{kib:.1f}", target, kib <= MEMORY_TARGET_KIB)
                 beside_polls = self.run_neighbour(cluster) if has_neighbour else None
             failures += polls.failures
-            if beside_polls:
-                time.sleep(SETTLE_SECONDS)
-                rounds.append((beside_polls, self.run_neighbour(cluster)))
+            if not beside_polls:
+                break
+            time.sleep(SETTLE_SECONDS)
+            baseline = self.run_neighbour(cluster)
+            ratios.append(beside_polls.rate / baseline.rate)
+            shares.append(beside_polls.generator_cores / baseline.generator_cores)
         yield Figure("failed idle polls", spread, f"{failures:,}", "0", failures == 0)
-        if rounds:
-            ratios = [beside.rate / baseline.rate for beside, baseline in rounds]
+        if ratios:
             is_met = median(ratios) > THROUGHPUT_TARGET
             target = f"above {THROUGHPUT_TARGET}"
             yield Figure("another tenant's throughput", spread, describe_ratios(ratios), target, is_met)
-            shares = [beside.generator_cores / baseline.generator_cores for beside, baseline in rounds]
+            yield Figure("its rounds on target", spread, describe_rounds(ratios, THROUGHPUT_TARGET))
             yield Figure("its load generators' share of the CPUs", spread, describe_ratios(shares))
 
     def describe_cpu(self, cluster: Production, polls: IdlePolls) -> str:
