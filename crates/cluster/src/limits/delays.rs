@@ -39,6 +39,10 @@ const TOLERATED_WAIT: Duration = Duration::from_millis(3);
 /// A write may take this much longer for each unit of its cost.
 const TOLERATED_PER_COST: Duration = Duration::from_micros(250);
 
+/// About how long a process takes to verify and parse one unit of a write's cost, before the write's latency is measured.
+/// Other requests wait for that work too, so it counts towards the window's target.
+const PREPARATION_PER_COST: Duration = Duration::from_micros(50);
+
 /// A delete may take this much longer, because an idle leader lets it wait for other commands.
 const TOLERATED_LINGER: Duration = Duration::from_millis(6);
 
@@ -196,7 +200,7 @@ impl Detector {
             self.end_period(now);
         }
         Write {
-            latency: commit.latency,
+            latency: commit.latency + PREPARATION_PER_COST * commit.body_cost(),
             unqueued_latency: baseline * TOLERATED_BASELINES,
             slots: f64::from(slots),
         }

@@ -36,6 +36,21 @@ async fn a_lasting_flood_does_not_become_the_baseline() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn large_writes_widen_the_window_only_on_slow_disks() {
+    for (baseline_ms, widens) in [(4, false), (12, true)] {
+        let now = Instant::now();
+        let mut detector = Detector::new(|_| None, now);
+        detector.measure(commit(0, baseline_ms), now);
+        let large = Commit {
+            body_bytes: 1 << 20,
+            ..commit(0, baseline_ms + 6)
+        };
+        let write = detector.measure(large, now);
+        assert_eq!(write.latency < write.unqueued_latency, widens);
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_lingering_delete_is_not_late() {
     for is_delete in [true, false] {
         let background = Arc::new(Background::default());
