@@ -24,7 +24,7 @@ use super::activity::{ACTIVE_FOR, Activity};
 use super::copy_lanes::{Charge, CopyLanes, LaneCopies};
 use super::fair_queue::{FairQueue, NoTurn, Turn, WAIT_MAX};
 use super::scale::{Growth, Scale};
-use super::scheduler::{SLOT, Work};
+use super::scheduler::{BYTES_PER_COST, REQUEST_SLOTS_MAX, SLOT, Work};
 
 /// How long the metadata leader's word on the active tenants holds. Without it, other tenants are assumed to be active.
 const ACTIVITY_LIFETIME: Duration = Duration::from_secs(5);
@@ -49,6 +49,9 @@ const CAUTIOUS_GROWTH: Growth = Growth {
 /// The least share for prefetches until another tenant is steady or delayed. A share needs a second to grow that far, which
 /// is as long as many backlogs last.
 const INITIAL_PREFETCH_SHARE: f64 = 4.0;
+
+/// The longest pause before a copy: about the CPU time that the largest copy takes on all replicas.
+const COPY_PAUSE_MAX: Duration = Duration::from_millis(20);
 
 /// How long the metadata leader names a delayed tenant: a little longer than the time between two reports of a node.
 pub const DELAY_LIFETIME: Duration = Duration::from_millis(600);
@@ -280,6 +283,18 @@ impl Background {
             }
         }
         turn
+    }
+
+    /// How long the copy of a message has to pause in its turn, so that a burst of large copies leaves gaps for a steady tenant.
+    ///
+    /// The pause is a millisecond per unit of cost that the turn's slots do not cover. A copy pauses only if further jobs
+    /// of its tenant wait, and no job of another tenant does.
+    pub fn pause_of_copy(&self, tenant: TenantId, bytes: usize) -> Option<Duration> {
+        let uncovered_cost = ((bytes / BYTES_PER_COST) as u64).saturating_sub(REQUEST_SLOTS_MAX);
+        let pauses = uncovered_cost > 0
+            && self.queue.is_only_waiting_tenant(tenant)
+            && self.state().steady.has_other_than(tenant, Instant::now());
+        pauses.then(|| Duration::from_millis(uncovered_cost).min(COPY_PAUSE_MAX))
     }
 
     /// Charges a tenant for copies of messages, and returns how long their publish has to wait. A failure charges nothing.

@@ -157,6 +157,10 @@ impl FairQueue {
         self.state().scheduler.slots()
     }
 
+    pub(super) fn is_only_waiting_tenant(&self, tenant: TenantId) -> bool {
+        self.state().scheduler.is_only_waiting_tenant(tenant)
+    }
+
     /// Adapts the window to the latency of a write.
     pub(super) fn adapt_window(&self, tenant: TenantId, mut write: Write, now: Instant) {
         let mut state = self.state();

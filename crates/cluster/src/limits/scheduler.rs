@@ -203,6 +203,11 @@ impl<W> Scheduler<W> {
         self.lacks_slots() && flow.is_none_or(|flow| flow.waiting.is_empty())
     }
 
+    /// Whether requests wait for slots, and all of them belong to this tenant.
+    pub fn is_only_waiting_tenant(&self, tenant: TenantId) -> bool {
+        self.lacks_slots() && self.ready.iter().all(|(_, waiting)| *waiting == tenant)
+    }
+
     /// Starts a request that need not wait. Otherwise the caller passes it to [`Self::enqueue`].
     pub fn try_start(
         &mut self,

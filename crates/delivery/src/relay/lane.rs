@@ -170,6 +170,9 @@ impl Lane<'_> {
             .turn(owner, owner_weight, bytes)
             .await;
         if turn.is_taken() {
+            if let Some(pause) = self.pause_before(&queue, to, &batch) {
+                tokio::time::sleep(pause).await;
+            }
             // Items may have been discarded during the wait.
             let charged = batch.len();
             batch = self.next_batch(to);
@@ -181,6 +184,23 @@ impl Lane<'_> {
         turn.run(pin!(self.attempt(to, batch))).await?;
         self.node.background().note_progress(owner);
         Ok(())
+    }
+
+    /// The pause before a batch with a large copy. An outbox with a backlog has none, or it could fall behind its publishes.
+    /// Another tenant's copy has none either, because the pause would take place in the turn of the queue's owner.
+    fn pause_before(
+        self,
+        queue: &QueueRecord,
+        to: Destination,
+        batch: &[(Item, u64)],
+    ) -> Option<Duration> {
+        let (largest, _) = batch.iter().max_by_key(|(item, _)| weight(item))?;
+        let pause = self
+            .node
+            .background()
+            .pause_of_copy(queue.tenant, weight(largest))?;
+        let source = self.node.catalogue().get(largest.topic)?;
+        (source.tenant == queue.tenant && !self.has_backlog(to, batch)).then_some(pause)
     }
 
     async fn attempt(self, to: Destination, mut batch: Vec<(Item, u64)>) -> Result<(), Stall> {

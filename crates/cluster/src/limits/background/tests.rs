@@ -63,6 +63,27 @@ async fn stalled_jobs_delay_no_other_tenant_and_give_up_their_slots() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn only_a_burst_of_large_copies_beside_a_steady_tenant_has_pauses() {
+    const LARGE: usize = 1 << 20;
+    let background = with_active(&[NOISY, QUIET]);
+    let _turn = background.turn(NOISY, 1, LARGE).await;
+    let mut next = Box::pin(background.turn(NOISY, 1, LARGE));
+    assert!(next.as_mut().now_or_never().is_none());
+    assert_eq!(background.pause_of_copy(NOISY, LARGE), None);
+
+    background.note_steady(QUIET, Instant::now());
+    assert_eq!(background.pause_of_copy(NOISY, LARGE), Some(COPY_PAUSE_MAX));
+    assert_eq!(background.pause_of_copy(NOISY, 128 << 10), None);
+
+    let mut other = Box::pin(background.turn(QUIET, 1, LARGE));
+    assert!(other.as_mut().now_or_never().is_none());
+    assert_eq!(background.pause_of_copy(NOISY, LARGE), None);
+
+    drop((next, other));
+    assert_eq!(background.pause_of_copy(NOISY, LARGE), None);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn publishes_are_delayed_by_their_tenants_copies_and_then_throttled() {
     let background = with_active(&[NOISY, QUIET]);
     let per_second = COPIES_PER_THREAD;

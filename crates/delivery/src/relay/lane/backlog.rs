@@ -25,11 +25,7 @@ impl Lane<'_> {
         destination: Destination,
         batch: &mut Vec<(Item, u64)>,
     ) -> (Self, Option<Arc<()>>) {
-        let last = batch.last().map_or(u64::MAX, |(item, _)| item.number);
-        let has_backlog = self
-            .source
-            .with_outboxes(|outboxes| outboxes.items_after(destination, last).next().is_some());
-        if !has_backlog
+        if !self.has_backlog(destination, batch)
             || !self
                 .node
                 .catalogue()
@@ -49,6 +45,13 @@ impl Lane<'_> {
             *batch = larger;
         }
         (lane, Some(share))
+    }
+
+    /// Whether more items wait behind a batch.
+    pub(super) fn has_backlog(self, destination: Destination, batch: &[(Item, u64)]) -> bool {
+        let last = batch.last().map_or(u64::MAX, |(item, _)| item.number);
+        self.source
+            .with_outboxes(|outboxes| outboxes.items_after(destination, last).next().is_some())
     }
 
     /// Limits a batch factor to the share of background work that the queue's owner has.
