@@ -7,7 +7,7 @@ use futures_util::StreamExt;
 use futures_util::future::join;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::TenantId;
-use hikyaku_queue::{Descriptor, PartitionId, QueueId};
+use hikyaku_queue::{Descriptor, QueueId};
 use hikyaku_raft::until_tick;
 use hikyaku_tasks::Mutex;
 use tokio::sync::Notify;
@@ -30,7 +30,7 @@ pub struct WaitLists {
 #[derive(Default)]
 struct State {
     /// A queue gets a new list when its partitions change.
-    lists: BTreeMap<(QueueId, Vec<PartitionId>), Arc<WaitList>>,
+    lists: BTreeMap<QueueId, Vec<Arc<WaitList>>>,
     /// The lists whose probes have yet to start.
     unprobed: Vec<Arc<WaitList>>,
 }
@@ -47,9 +47,12 @@ impl WaitLists {
 
     /// The list of a queue. A poll has to join it at once, because an unused list is closed.
     pub fn of(&self, tenant: TenantId, queue: &Descriptor) -> Arc<WaitList> {
-        let key = (queue.id, queue.visited().collect::<Vec<_>>());
         let mut state = self.state.lock();
-        if let Some(list) = state.lists.get(&key) {
+        let lists = state.lists.entry(queue.id).or_default();
+        let existing = lists
+            .iter()
+            .find(|list| queue.visited().eq(list.partitions.iter().copied()));
+        if let Some(list) = existing {
             list.note_use();
             return Arc::clone(list);
         }
@@ -57,9 +60,9 @@ impl WaitLists {
             tenant,
             queue.id,
             queue.version,
-            key.1.clone(),
+            queue.visited().collect(),
         ));
-        state.lists.insert(key, Arc::clone(&list));
+        lists.push(Arc::clone(&list));
         if list.partitions.len() > 1 {
             state.unprobed.push(Arc::clone(&list));
             self.has_unprobed.notify_one();
@@ -79,6 +82,7 @@ impl WaitLists {
         let spread = state
             .lists
             .values()
+            .flatten()
             .filter(|list| list.partitions.len() > 1);
         state.unprobed = spread.cloned().collect();
     }
@@ -118,13 +122,12 @@ impl WaitLists {
     /// Returns the lists that remain.
     fn close_unused(&self) -> Vec<Arc<WaitList>> {
         let mut state = self.state.lock();
-        state.lists.retain(|_, list| {
-            let is_unused = list.is_unused();
-            if is_unused {
-                list.closed.notify_one();
+        state.lists.retain(|_, lists| {
+            for unused in lists.extract_if(.., |list| list.is_unused()) {
+                unused.closed.notify_one();
             }
-            !is_unused
+            !lists.is_empty()
         });
-        state.lists.values().cloned().collect()
+        state.lists.values().flatten().cloned().collect()
     }
 }

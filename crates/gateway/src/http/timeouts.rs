@@ -297,6 +297,10 @@ impl<Io> TimeoutStream<Io> {
     fn read_timed_out(&mut self, cx: &mut Context<'_>) -> bool {
         let (wait, number) = self.phase.now();
         if wait == Wait::Nothing {
+            if self.timed_wait.take().is_some() {
+                // The timer of the body would wake a long poll for nothing. Unlike a removal, a later deadline takes no lock.
+                self.reading.set(self.begun + self.timeouts.idle);
+            }
             return false;
         }
         if self.timed_wait != Some(number) {

@@ -1,5 +1,9 @@
 //! Timeouts of slow clients, and the limit on unauthenticated bytes.
 
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::task::{Context, Wake, Waker};
 use std::time::Duration;
 
 use tokio::io::{AsyncReadExt, AsyncWriteExt, DuplexStream};
@@ -180,6 +184,37 @@ async fn there_is_no_timeout_while_a_request_is_answered() {
     phase.request_read();
     let hour = Duration::from_secs(3600);
     assert!(tokio::time::timeout(hour, server.read_u8()).await.is_err());
+}
+
+#[derive(Default)]
+struct WakeCounter(AtomicUsize);
+
+impl Wake for WakeCounter {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn the_stall_timeout_wakes_a_connection_only_while_its_body_is_incomplete() {
+    for (is_complete, wake_ups) in [(false, 1), (true, 0)] {
+        let (_client, server) = tokio::io::duplex(64);
+        let phase = phase();
+        let mut server = TimeoutStream::new(server, phase.clone(), &limits());
+        let counter = Arc::new(WakeCounter::default());
+        let waker = Waker::from(Arc::clone(&counter));
+        let mut context = Context::from_waker(&waker);
+
+        phase.head_read();
+        assert!(pin!(server.read_u8()).poll(&mut context).is_pending());
+        if is_complete {
+            phase.request_read();
+        }
+        assert!(pin!(server.flush()).poll(&mut context).is_ready());
+        tokio::time::sleep(4 * limits().body_stall_timeout).await;
+
+        assert_eq!(counter.0.load(Ordering::Relaxed), wake_ups);
+    }
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
