@@ -32,6 +32,9 @@ pub trait Job: Clone + Send + Sync + 'static {
     const NAME: &'static str;
     /// The bounds of its steps.
     const LIMITS: JobLimits;
+    /// Whether the tenant's share limits its rate. Its steps then follow that share even beside nearly idle tenants,
+    /// because a large step would reserve its time at a share that has yet to grow.
+    const IS_PACED: bool = false;
 
     /// The group that it loads.
     fn group(&self) -> GroupKey;
@@ -118,15 +121,24 @@ impl<K> Jobs<K> {
     }
 }
 
+/// The most items in a step at the tenant's current share.
+fn items_within_share<J: Job>(view: &ClusterView, tenant: TenantId) -> usize {
+    let share = if J::IS_PACED {
+        view.background.share(tenant)
+    } else {
+        view.background.step_share(tenant)
+    };
+    share.map_or(J::LIMITS.items, |share| {
+        (J::LIMITS.contended_items as f64 * share) as usize
+    })
+}
+
 async fn run<J: Job>(view: Arc<ClusterView>, slots: [Arc<Semaphore>; 2], mut job: J) {
     let limits = J::LIMITS;
     let [mut progress_at, mut report_at] = [Instant::now(); 2];
     let mut items_max = limits.items;
     while let Some(tenant) = job.tenant() {
-        let share = view.background.share(tenant);
-        let shared_items = share.map_or(limits.items, |share| {
-            (limits.contended_items as f64 * share) as usize
-        });
+        let shared_items = items_within_share::<J>(&view, tenant);
         items_max = items_max.min(shared_items);
         let Some(items) = job.prepare(items_max).await else {
             return;
@@ -141,6 +153,8 @@ async fn run<J: Job>(view: Arc<ClusterView>, slots: [Arc<Semaphore>; 2], mut job
                 .background
                 .turn(tenant, weight, items * limits.item_bytes)
                 .await;
+            // The share may have shrunk during the wait.
+            let items = items.min(items_within_share::<J>(&view, tenant));
             turn.run(pin!(job.step(items))).await
         };
         items_max = limits.items;

@@ -108,11 +108,6 @@ pub struct BackgroundLoad {
 }
 
 impl State {
-    fn note_steady(&mut self, tenant: TenantId, now: Instant) {
-        self.activity.note(tenant, now);
-        self.steady.note(tenant, now);
-    }
-
     fn is_informed(&self, now: Instant) -> bool {
         self.informed_at
             .is_some_and(|at| now < at + ACTIVITY_LIFETIME)
@@ -152,6 +147,11 @@ impl Share {
     }
 }
 
+/// The parts of a slot that each unit of a job's cost occupies.
+fn slot_parts_at(share: f64) -> u64 {
+    (SLOT as f64 / share) as u64
+}
+
 impl Background {
     /// The factor, of at least 1, for all limits on a tenant's background work. `None` if no other tenant is active.
     pub fn share(&self, tenant: TenantId) -> Option<f64> {
@@ -159,18 +159,21 @@ impl Background {
             .then(|| self.state().share_of(tenant, Instant::now()).scale.factor())
     }
 
-    /// Like [`Self::share`], for the prefetches of HTTP subscriptions.
-    pub fn prefetch_share(&self, tenant: TenantId) -> Option<f64> {
+    /// Like [`Self::share`], for the size of a step or batch. It is also `None` until another tenant is steady or delayed,
+    /// because a small step makes throughput depend on the time of a commit. Turns still limit the steps in progress.
+    pub fn step_share(&self, tenant: TenantId) -> Option<f64> {
         let factor = self.share(tenant)?;
         let now = Instant::now();
         let mut state = self.state();
         let is_informed = state.is_informed(now);
         let share = state.share_of(tenant, now);
-        if is_informed && !share.is_cautious && !share.scale.was_reduced() {
-            Some(factor.max(INITIAL_PREFETCH_SHARE))
-        } else {
-            Some(factor)
-        }
+        (!is_informed || share.is_cautious || share.scale.was_reduced()).then_some(factor)
+    }
+
+    /// Like [`Self::share`], for the prefetches of HTTP subscriptions.
+    pub fn prefetch_share(&self, tenant: TenantId) -> Option<f64> {
+        self.step_share(tenant)
+            .or_else(|| Some(self.share(tenant)?.max(INITIAL_PREFETCH_SHARE)))
     }
 
     /// Grows a tenant's share, because the share has held work back.
@@ -196,9 +199,8 @@ impl Background {
 
     /// Acts on a tenant that is steady in this process, and keeps the tenant for the next report.
     pub(super) fn note_steady(&self, tenant: TenantId, now: Instant) {
-        let mut state = self.state();
-        state.note_steady(tenant, now);
-        state.unreported_steady.note(tenant, now);
+        self.protect_steady(tenant, now);
+        self.state().unreported_steady.note(tenant, now);
     }
 
     /// The findings of this process since the last call.
@@ -214,10 +216,22 @@ impl Background {
     /// Acts on the findings of the whole cluster.
     pub(super) fn learn(&self, findings: &Findings) {
         for tenant in &findings.steady {
-            self.state().note_steady(*tenant, Instant::now());
+            self.protect_steady(*tenant, Instant::now());
         }
         for tenant in &findings.delayed {
             self.yield_to(*tenant);
+        }
+    }
+
+    /// Counts a tenant as steady. The shares of the other tenants start again, and so do those of their waiting jobs.
+    fn protect_steady(&self, steady: TenantId, now: Instant) {
+        let mut state = self.state();
+        state.activity.note(steady, now);
+        state.steady.note(steady, now);
+        for (tenant, share) in &state.shares {
+            if *tenant != steady && !share.is_cautious {
+                self.queue.enlarge_waiting_jobs(*tenant, SLOT);
+            }
         }
     }
 
@@ -229,6 +243,8 @@ impl Background {
             if *tenant != delayed {
                 let factor = share.scale.factor() / 2.0;
                 share.scale.reduce_to(factor, DELAY_LIFETIME, now);
+                self.queue
+                    .enlarge_waiting_jobs(*tenant, slot_parts_at(share.scale.factor()));
             }
         }
     }
@@ -276,7 +292,7 @@ impl Background {
     ) -> Turn {
         let turn = Turn::default();
         if let Some(share) = share {
-            let slot_parts = (SLOT as f64 / share) as u64;
+            let slot_parts = slot_parts_at(share);
             let work = Work::Job { bytes, slot_parts };
             if turn.wait(&self.queue, tenant, weight, work).await {
                 self.note_limited(tenant);

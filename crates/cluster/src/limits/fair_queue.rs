@@ -161,6 +161,10 @@ impl FairQueue {
         self.state().scheduler.is_only_waiting_tenant(tenant)
     }
 
+    pub(super) fn enlarge_waiting_jobs(&self, tenant: TenantId, parts: u64) {
+        self.state().scheduler.enlarge_waiting_jobs(tenant, parts);
+    }
+
     /// Adapts the window to the latency of a write.
     pub(super) fn adapt_window(&self, tenant: TenantId, mut write: Write, now: Instant) {
         let mut state = self.state();

@@ -252,6 +252,17 @@ impl<W> Scheduler<W> {
         self.update(tenant, |flow| flow.waiting.remove(&ticket));
     }
 
+    /// Applies a reduced share to a tenant's waiting jobs: each unit of their cost occupies at least `parts` of a slot.
+    pub fn enlarge_waiting_jobs(&mut self, tenant: TenantId, parts: u64) {
+        self.update(tenant, |flow| {
+            for (work, _) in flow.waiting.values_mut() {
+                if let Work::Job { slot_parts, .. } = work {
+                    *slot_parts = parts.max(*slot_parts);
+                }
+            }
+        });
+    }
+
     /// Starts the next waiting request, if there is room for it. Smaller ones do not overtake it, or it could starve.
     pub fn start_next(&mut self) -> Option<(W, Grant)> {
         let (_, tenant) = *self.ready.first()?;

@@ -53,6 +53,7 @@ impl Job for TickJob {
         tenant_steps: 2,
         stall_pauses: (Duration::from_millis(20), PAUSE_MAX),
     };
+    const IS_PACED: bool = true;
 
     fn group(&self) -> GroupKey {
         GroupKey::Partition(self.partition)

@@ -162,6 +162,52 @@ async fn beside_a_steady_tenant_a_share_starts_again_and_grows_slowly() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn steps_have_their_full_size_until_another_tenant_is_steady_or_delayed() {
+    for note in [Background::note_steady, Background::note_delay] {
+        let background = with_active(&[NOISY, QUIET]);
+        assert_eq!(background.step_share(NOISY), None);
+
+        note(&background, QUIET, Instant::now());
+        assert_eq!(background.step_share(NOISY), Some(1.0));
+    }
+}
+
+/// Enqueues large jobs at the largest share, notes a finding, and counts the jobs that then start together.
+async fn jobs_that_start_after(note: fn(&Background, TenantId, Instant)) -> usize {
+    let background = with_active(&[NOISY, QUIET]);
+    for _ in 0..40 {
+        background.note_limited(NOISY);
+        sleep(Duration::from_millis(100)).await;
+    }
+    let job = || {
+        Box::pin(tokio::task::unconstrained(background.turn(
+            NOISY,
+            1,
+            1 << 20,
+        )))
+    };
+    let running: Vec<Turn> = std::iter::from_fn(|| job().now_or_never()).collect();
+    let mut waiting: Vec<_> = std::iter::repeat_with(job).take(200).collect();
+    assert!(waiting.iter_mut().all(|job| job.now_or_never().is_none()));
+
+    note(&background, QUIET, Instant::now());
+    drop(running);
+
+    let mut started = Vec::new();
+    for job in &mut waiting {
+        started.extend(job.now_or_never());
+    }
+    started.len()
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_reduced_share_applies_to_the_jobs_that_already_wait() {
+    assert_eq!(jobs_that_start_after(|_, _, _| ()).await, 96);
+    assert_eq!(jobs_that_start_after(Background::note_delay).await, 48);
+    assert_eq!(jobs_that_start_after(Background::note_steady).await, 1);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn prefetches_get_more_turns_until_another_tenant_is_steady_or_delayed() {
     const RECEIVE_BYTES: usize = 92 << 10;
     let findings: [fn(&Background, TenantId, Instant); 2] =
