@@ -287,6 +287,7 @@ fn fan_out(inserted: &[u8]) -> Vec<String> {
         source: PARTITION,
         messages: (1..).zip(inserted.iter().copied().map(message)).collect(),
         capacity: None,
+        after: None,
     }));
     let mut fanout = Fanout::default();
     // The second one is a retry.

@@ -227,6 +227,8 @@ const CASES: &[Case] = cases! {
         relay::source_leader_is_frozen;
     "scenario_a_subscriber_that_is_down_delays_no_other" =>
         relay::target_is_down;
+    "long::scenario_pipelined_batches_arrive_once_and_in_order_while_leaders_fail" =>
+        scenarios::pipelining::leaders_fail;
     "long::scenario_an_outage_of_three_days_shifts_no_due_time" =>
         outage::three_days;
     "long::scenario_caps_and_rates_wake_long_polls_and_outlast_a_leader" =>

@@ -235,6 +235,7 @@ impl Operation {
         match self {
             Self::Receive { limit: Some(_), .. } => Feature::ByteLimits.level(),
             Self::UndoReceive { .. } => Feature::UndoReceive.level(),
+            Self::Deliver(Deliver { after: Some(_), .. }) => Feature::PipelinedDeliveries.level(),
             Self::Redirect(_) => Feature::OrderedDeadLetters.level(),
             Self::RunTimers | Self::Replay(_) | Self::ReadReplays => of_options,
             Self::Discard { .. } => Feature::DiscardBacklog.level(),

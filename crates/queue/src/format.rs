@@ -112,6 +112,7 @@ features! {
     21 LargeDeliveries: "One command can deliver up to 1,000 items of an outbox.",
     22 ByteLimits: "A receive takes only the messages that fit into its byte limit.",
     22 UndoReceive: "A receive that reaches no client gets its rate tokens back, and can be undone after a retry.",
+    23 PipelinedDeliveries: "A batch of an outbox can name the item that the queue must have taken before it, and 8,000 copies of a replay can wait instead of 4,000.",
 }
 
 impl FormatLevel {
@@ -152,6 +153,7 @@ impl FormatLevel {
             20 => Some("0.21.0"),
             21 => Some("0.22.0"),
             22 => Some("0.23.0"),
+            23 => Some("0.25.0"),
             _ => None,
         }
     }

@@ -331,7 +331,7 @@ fn with_topics() -> Partition {
             FIFO_TOPIC,
             queue_topics::publish(pair(10, Some("g")), 100),
         ),
-        command(29, STANDARD, queue_topics::deliver(pair(10, None), 1)),
+        command(29, STANDARD, queue_topics::deliver(pair(10, None), 1, None)),
         command(33, TOPIC, queue_timers::put()),
     ];
     let entry = encode_head_with_level(NOW - 500, 0, FormatLevel::LATEST, &commands);
@@ -411,8 +411,10 @@ fn topic_commands() -> Vec<Command> {
         (TOPIC, queue_topics::publish(pair(12, None), 100)),
         (TOPIC, queue_topics::publish(pair(12, None), 1)),
         (FIFO_TOPIC, queue_topics::publish(pair(11, Some("g")), 100)),
-        (STANDARD, queue_topics::deliver(pair(11, None), 2)),
-        (FIFO, queue_topics::deliver(pair(10, Some("g")), 1)),
+        (STANDARD, queue_topics::deliver(pair(11, None), 2, None)),
+        (STANDARD, queue_topics::deliver(pair(12, None), 3, Some(2))),
+        (STANDARD, queue_topics::deliver(pair(14, None), 9, Some(8))),
+        (FIFO, queue_topics::deliver(pair(10, Some("g")), 1, None)),
     ];
     let timer = with_topics()
         .timer(TOPIC, queue_timers::KEY)

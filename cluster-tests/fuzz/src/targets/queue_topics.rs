@@ -53,11 +53,12 @@ pub fn publish(messages: [SendMessage; 2], backlog_max: u32) -> Operation {
 }
 
 /// Delivers two items, numbered from `first`.
-pub fn deliver(messages: [SendMessage; 2], first: u64) -> Operation {
+pub fn deliver(messages: [SendMessage; 2], first: u64, after: Option<u64>) -> Operation {
     Operation::Deliver(Deliver {
         source: PartitionId(5),
         messages: (first..).zip(messages).collect(),
         capacity: Some(100),
+        after,
     })
 }
 

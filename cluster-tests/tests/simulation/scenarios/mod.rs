@@ -21,6 +21,7 @@ pub mod large_state;
 pub mod life_cycle;
 pub mod limits;
 pub mod outage;
+pub mod pipelining;
 pub mod power;
 pub mod recovery;
 pub mod relay;

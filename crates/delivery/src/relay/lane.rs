@@ -1,4 +1,4 @@
-//! Sends the items of one outbox to its queue, a batch at a time.
+//! Sends the items of one outbox to its queue, in batches.
 
 mod abandon;
 mod backlog;
@@ -23,13 +23,16 @@ use super::admission::Quota;
 use super::metering::meter;
 use super::shared::{Relays, WINDOW_BYTES};
 use crate::Delivery;
-use crate::topics::render::render;
+use crate::topics::render::{QUEUE_MESSAGE, render};
 
 /// The most bytes in an ordinary batch; a single item always fits.
 const BATCH_BYTES_MAX: usize = 512 << 10;
 
 /// What an item takes besides its message, at most: an envelope, and its part of the command.
 const ITEM_OVERHEAD_BYTES: usize = 2 << 10;
+
+/// The same for the copy of a queue's message, which has no envelope.
+const QUEUE_MESSAGE_OVERHEAD_BYTES: usize = 512;
 
 /// The least that a batch takes of its destination's window, which so bounds the number of batches.
 const WINDOW_SHARE_MIN: u32 = 16 << 10;
@@ -53,6 +56,10 @@ pub(super) struct Lane<'a> {
     pub source: &'a PartitionHandle,
     /// The size limit of a batch, as a multiple of the ordinary limit.
     pub batch_factor: usize,
+    /// How many batches may be in progress. They divide the bytes of that limit among them.
+    pub batches_max: usize,
+    /// The last item of the previous batch, if that batch is still in progress.
+    pub after: Option<u64>,
 }
 
 /// Why a batch has to be tried again.
@@ -70,6 +77,8 @@ enum Stall {
     Key,
     #[error("earlier messages are still moving to the dead-letter queue")]
     EarlierItems,
+    #[error("an earlier batch has not reached the queue")]
+    EarlierBatch,
     #[error("the queue has left the partition")]
     Moved,
     #[error("the metadata leader is unreachable")]
@@ -85,22 +94,22 @@ impl From<ControlUnavailable> for Stall {
 }
 
 impl Lane<'_> {
-    /// Delivers the next batch of an outbox, however long that takes.
+    /// Delivers at least the next batch of an outbox, however long that takes.
     pub async fn run(self, destination: Destination) {
         let (mut backoff, mut report_at) = (BACKOFF, Instant::now() + REPORT_AFTER);
         let mut is_first_attempt = true;
         loop {
-            let mut batch = self.next_batch(destination);
+            let batch = self.next_batch(destination);
             let Some((first, _)) = batch.first().copied() else {
                 return;
             };
             // Each attempt reads and renders its batch again, so a stalled lane keeps to ordinary batches.
-            let (lane, share) = match std::mem::take(&mut is_first_attempt) {
-                true => self.enlarge(destination, &mut batch),
-                false => (self, None),
-            };
-            let attempt = lane.attempt_in_turn(destination, batch).await;
-            drop(share);
+            let attempt =
+                if std::mem::take(&mut is_first_attempt) && self.has_backlog(destination, &batch) {
+                    self.attempt_backlog(destination).await
+                } else {
+                    self.attempt_in_turn(destination, batch, |_| ()).await
+                };
             let stall = match attempt {
                 Ok(()) => return,
                 Err(Stall::Call(CallError::QueueGone)) => match self.abandon(destination).await {
@@ -126,18 +135,17 @@ impl Lane<'_> {
 
     /// The limit for the items of a batch with their overhead, and for their rendered bodies.
     fn batch_bytes(self) -> usize {
-        (BATCH_BYTES_MAX * self.batch_factor).min(self.node.peers().message_bytes_max() / 4)
+        (BATCH_BYTES_MAX * self.batch_factor / self.batches_max)
+            .min(self.node.peers().message_bytes_max() / 4)
     }
 
-    /// The oldest items that are not taken, each with the sequence number of its publish.
+    /// The oldest items that are neither taken nor in progress, each with the sequence number of its publish.
     fn next_batch(self, destination: Destination) -> Vec<(Item, u64)> {
-        let taken = self
-            .relays
-            .of(self.source.partition())
-            .taken_by(destination);
+        let state = self.relays.of(self.source.partition());
+        let after = self.after.unwrap_or_else(|| state.taken_by(destination));
         let mut weights = Budget::new(self.batch_bytes());
         self.source.group().with_machine(|machine| {
-            let items = machine.0.outboxes().items_after(destination, taken);
+            let items = machine.0.outboxes().items_after(destination, after);
             let items = items
                 .take(DELIVERED_MAX * self.batch_factor)
                 .take_while(|item| weights.take(weight(item)));
@@ -147,10 +155,13 @@ impl Lane<'_> {
 
     /// The turn is that of the queue's owner, as at the destination's leader. An outbox can have the items of several
     /// publishers, and in the turns of a busy one the others would wait.
+    ///
+    /// `on_sent` gets the number of the last item in the command, before the command is committed.
     async fn attempt_in_turn(
         self,
         to: Destination,
         mut batch: Vec<(Item, u64)>,
+        on_sent: impl FnOnce(u64),
     ) -> Result<(), Stall> {
         let queue = self.queue(to.queue).await?;
         if queue.is_restoring() {
@@ -173,15 +184,15 @@ impl Lane<'_> {
             if let Some(pause) = self.pause_before(&queue, to, &batch) {
                 tokio::time::sleep(pause).await;
             }
-            // Items may have been discarded during the wait.
+            // During the wait, items may have been discarded and the share may have shrunk.
             let charged = batch.len();
-            batch = self.next_batch(to);
+            batch = self.within_share(to).next_batch(to);
             batch.truncate(charged);
         }
         if batch.is_empty() {
             return Ok(());
         }
-        turn.run(pin!(self.attempt(to, batch))).await?;
+        turn.run(pin!(self.attempt(to, batch, on_sent))).await?;
         self.node.background().note_progress(owner);
         Ok(())
     }
@@ -203,7 +214,12 @@ impl Lane<'_> {
         (source.tenant == queue.tenant && !self.has_backlog(to, batch)).then_some(pause)
     }
 
-    async fn attempt(self, to: Destination, mut batch: Vec<(Item, u64)>) -> Result<(), Stall> {
+    async fn attempt(
+        self,
+        to: Destination,
+        mut batch: Vec<(Item, u64)>,
+        on_sent: impl FnOnce(u64),
+    ) -> Result<(), Stall> {
         let queue = self.queue(to.queue).await?;
         let quota = Quota::of(&queue, self.delivery).await;
         let bytes: usize = batch.iter().map(|(item, _)| weight(item)).sum();
@@ -213,6 +229,10 @@ impl Lane<'_> {
             .acquire_many(share.clamp(WINDOW_SHARE_MIN, WINDOW_BYTES))
             .await;
         let (published, erased) = self.read(&batch).await?;
+        // Dropping items would also pass those of the batches in progress.
+        if published.is_empty() && self.after.is_some() {
+            return Err(Stall::EarlierBatch);
+        }
         if erased > 0 {
             self.drop_items(to, &batch[..erased]);
             return Ok(());
@@ -239,12 +259,14 @@ impl Lane<'_> {
             source: self.source.partition(),
             messages,
             capacity: is_buffer.then_some(self.delivery.config.backlog_messages),
+            after: self.after,
         });
         let request = Request {
             descriptor_version: queue.descriptor.version,
             bodies,
             ..Request::new(to.partition, to.queue, deliver)
         };
+        on_sent(batch[admitted - 1].0.number);
         match self.node.router().call(&request).await?.reply {
             Reply::Delivered { inserted } => {
                 let inserted = inserted as usize;
@@ -255,6 +277,7 @@ impl Lane<'_> {
                 self.note_taken(to, &batch);
                 Ok(())
             }
+            Reply::Outdated => Err(Stall::EarlierBatch),
             Reply::AtCapacity if is_buffer => Err(Stall::BufferFull),
             Reply::AtCapacity => Err(Stall::TooManyGroups),
             Reply::TakesNoSends => {
@@ -388,9 +411,12 @@ impl Lane<'_> {
 
     fn advance(self, destination: Destination, batch: &[(Item, u64)]) {
         let state = self.relays.of(self.source.partition());
-        state
-            .taken()
-            .extend(batch.last().map(|(item, _)| (destination, item.number)));
+        if let Some((last, _)) = batch.last() {
+            // The responses to batches can arrive in any order.
+            let mut taken = state.taken();
+            let highest = taken.entry(destination).or_default();
+            *highest = last.number.max(*highest);
+        }
         state.progress.notify_waiters();
     }
 
@@ -455,7 +481,11 @@ impl Lane<'_> {
 }
 
 fn weight(item: &Item) -> usize {
-    item.size_bytes as usize + ITEM_OVERHEAD_BYTES
+    let overhead_bytes = match item.format {
+        QUEUE_MESSAGE => QUEUE_MESSAGE_OVERHEAD_BYTES,
+        _ => ITEM_OVERHEAD_BYTES,
+    };
+    item.size_bytes as usize + overhead_bytes
 }
 
 /// The bytes of a batch. Its first item always fits.

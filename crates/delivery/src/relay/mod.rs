@@ -1,6 +1,6 @@
 //! The relay: the leader of a partition sends the items of its outboxes to their queues.
 //!
-//! Each outbox is a *lane* with one batch in progress, so its items arrive in order. A lane that stalls or panics delays no other.
+//! Each outbox is a *lane* whose items arrive in order. A lane that stalls or panics delays no other.
 //! What a destination has taken is a fact that no failover changes. It is kept in memory, and committed as one trim for
 //! many batches at once. A new leader starts at the front, and the destination skips what it has.
 //!
@@ -46,6 +46,8 @@ pub async fn relay(delivery: Arc<Delivery>, source: PartitionId) {
             relays: &delivery.relays,
             source: &handle,
             batch_factor: 1,
+            batches_max: 1,
+            after: None,
         };
         let mut leadership = handle.watch_leadership();
         tokio::select! {

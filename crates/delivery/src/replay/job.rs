@@ -21,6 +21,9 @@ const STEPS_PER_SECOND: u32 = 10;
 const SHARE_INTERVAL: Duration = Duration::from_secs(1);
 const SHARE_LIMIT: Duration = Duration::from_millis(100);
 
+/// How long a replay waits for the relay before it tries a step anyway, and so finds itself stalled.
+const RELAY_WAIT_MAX: Duration = Duration::from_millis(500);
+
 /// Runs until the replay has ended, or another node leads its partition.
 #[derive(Clone)]
 pub(super) struct ReplayJob {
@@ -40,7 +43,7 @@ pub(super) struct ReplayJob {
 impl Job for ReplayJob {
     const NAME: &'static str = "replay";
     const LIMITS: JobLimits = JobLimits {
-        items: 1_000,
+        items: 2_000,
         contended_items: 128,
         item_bytes: 2 << 10,
         tenant_steps: 2,
@@ -63,6 +66,7 @@ impl Job for ReplayJob {
         }
         if let Some((order, copies)) = self.taken.take() {
             self.pace(&order, copies).await?;
+            timeout(RELAY_WAIT_MAX, self.wait_for_relay()).await.ok();
         }
         self.step_began = Instant::now();
         Some(items_max.min(self.page_max))
@@ -137,6 +141,23 @@ impl ReplayJob {
         }
         self.taken = Some((order, copies));
         Some(Step::Progress(Duration::ZERO, None))
+    }
+
+    /// Waits while the next step would be rejected, because too many earlier copies are still in outboxes.
+    async fn wait_for_relay(&self) {
+        let replay = self.replay;
+        let Some(handle) = self.delivery.node.router().partition(replay.partition) else {
+            return;
+        };
+        let group = handle.group();
+        let mut applied = group.watch_applied();
+        while group
+            .with_machine(|machine| machine.0.is_replay_backlog_full(replay.source, replay.id))
+        {
+            if applied.changed().await.is_err() {
+                return;
+            }
+        }
     }
 
     /// Waits for as long as these copies take at the replay's rate, and sizes the next page.

@@ -1,6 +1,7 @@
 //! The encoding of operations.
 
 use super::Operation;
+use crate::Deliver;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, variants};
 
@@ -8,6 +9,11 @@ const RECEIVE: u8 = 2;
 
 /// Adds the byte limit to the fields of [`RECEIVE`].
 const LIMITED_RECEIVE: u8 = 30;
+
+const DELIVER: u8 = 13;
+
+/// Adds the preceding item to the fields of [`DELIVER`].
+const PIPELINED_DELIVER: u8 = 32;
 
 variants!(Operation {
     1 => Send { messages },
@@ -21,7 +27,6 @@ variants!(Operation {
     10 => Remove { messages },
     11 => Move { target, messages },
     12 => Publish(publish),
-    13 => Deliver(deliver),
     14 => Trim { taken },
     15 => Abandon { destination, taken },
     16 => Report(report),
@@ -38,45 +43,56 @@ variants!(Operation {
     28 => Emit(emit),
     29 => Turn(command),
     31 => UndoReceive { receive, deliveries },
-    else Receive
+    else Receive, Deliver
 });
 
 impl Operation {
     fn write_form(&self, writer: &mut Writer) {
-        let Self::Receive {
-            max,
-            visibility_timeout_ms,
-            attempt_id,
-            limit,
-        } = self
-        else {
-            unreachable!("only a receive has several forms");
-        };
-        writer.byte(if limit.is_some() {
-            LIMITED_RECEIVE
-        } else {
-            RECEIVE
-        });
-        max.write(writer);
-        visibility_timeout_ms.write(writer);
-        attempt_id.write(writer);
-        if let Some(limit) = limit {
-            limit.write(writer);
+        match self {
+            Self::Receive {
+                max,
+                visibility_timeout_ms,
+                attempt_id,
+                limit,
+            } => {
+                writer.byte(limit.map_or(RECEIVE, |_| LIMITED_RECEIVE));
+                max.write(writer);
+                visibility_timeout_ms.write(writer);
+                attempt_id.write(writer);
+                if let Some(limit) = limit {
+                    limit.write(writer);
+                }
+            }
+            Self::Deliver(deliver) => {
+                writer.byte(deliver.after.map_or(DELIVER, |_| PIPELINED_DELIVER));
+                deliver.write(writer);
+                if let Some(after) = deliver.after {
+                    after.write(writer);
+                }
+            }
+            _ => unreachable!("only receives and deliveries have several forms"),
         }
     }
 
     fn read_form(number: u8, reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
-        if number != RECEIVE && number != LIMITED_RECEIVE {
-            return Err(DecodeError::UnknownTag("operation", number));
+        match number {
+            RECEIVE | LIMITED_RECEIVE => Ok(Self::Receive {
+                max: Coded::read(reader, "max")?,
+                visibility_timeout_ms: Coded::read(reader, "visibility_timeout_ms")?,
+                attempt_id: Coded::read(reader, "attempt_id")?,
+                limit: match number {
+                    LIMITED_RECEIVE => Some(Coded::read(reader, "limit")?),
+                    _ => None,
+                },
+            }),
+            DELIVER | PIPELINED_DELIVER => {
+                let mut deliver = Deliver::read(reader, "deliver")?;
+                if number == PIPELINED_DELIVER {
+                    deliver.after = Some(Coded::read(reader, "after")?);
+                }
+                Ok(Self::Deliver(deliver))
+            }
+            _ => Err(DecodeError::UnknownTag("operation", number)),
         }
-        Ok(Self::Receive {
-            max: Coded::read(reader, "max")?,
-            visibility_timeout_ms: Coded::read(reader, "visibility_timeout_ms")?,
-            attempt_id: Coded::read(reader, "attempt_id")?,
-            limit: match number {
-                LIMITED_RECEIVE => Some(Coded::read(reader, "limit")?),
-                _ => None,
-            },
-        })
     }
 }

@@ -121,6 +121,9 @@ pub struct Deliver {
     pub messages: Vec<(u64, SendMessage)>,
     /// The queue takes nothing while it holds this many messages.
     pub capacity: Option<u32>,
+    /// The last item of a batch that was still in progress when this one was sent. The messages follow that item, and
+    /// the queue takes none of them unless it has taken that item.
+    pub after: Option<u64>,
 }
 
 /// Moves the first items for a deleted queue to the dead-letter queues of their subscriptions, and drops those without one.
@@ -208,7 +211,7 @@ impl Coded for Overflow {
 fields! { Route { messages, target, overflow, dead_letter } }
 fields! { Target { destination, format, is_buffer } }
 fields! { Destination { queue, partition } }
-fields! { Deliver { source, messages, capacity } }
+fields! { Deliver { source, messages, capacity; after } }
 fields! { Redirect { destination, taken, through, dead_letters } }
 fields! { Report { subscription, delivered, failed, dead_lettered, error } }
 

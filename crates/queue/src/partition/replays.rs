@@ -13,6 +13,9 @@ use crate::slice::option_state::OptionState;
 const WAITING_MAX: u64 = 4_000;
 const WAITING_BYTES_MAX: u64 = 64 << 20;
 
+/// Replaces [`WAITING_MAX`], so that copies remain behind the batches that are in progress or not yet trimmed.
+const PIPELINED_WAITING_MAX: u64 = 8_000;
+
 impl Partition {
     /// The replays that need more steps.
     pub fn running_replays(&self) -> Vec<(QueueId, SubscriptionId)> {
@@ -118,8 +121,20 @@ impl Partition {
         without_effect(reply)
     }
 
+    /// Whether so many copies of a replay wait in outboxes that its next step would be rejected.
+    pub fn is_replay_backlog_full(&self, queue: QueueId, id: SubscriptionId) -> bool {
+        let (waiting, _) = self.outboxes.waiting_and_failed(queue, id);
+        let messages_max = if self.format_level().supports(Feature::PipelinedDeliveries) {
+            PIPELINED_WAITING_MAX
+        } else {
+            WAITING_MAX
+        };
+        waiting.messages >= messages_max || waiting.bytes >= WAITING_BYTES_MAX
+    }
+
     fn take_step(&mut self, queue: QueueId, step: &ReplayStep) -> Option<Reply> {
         let day_ms = self.moment().day_ms;
+        let is_backlog_full = self.is_replay_backlog_full(queue, step.id);
         let orders_dead_letters = self.format_level().supports(Feature::OrderedDeadLetters);
         let slice = &mut *self.slices.get_mut(&queue)?.slice;
         let OptionState {
@@ -137,12 +152,11 @@ impl Partition {
             replay.stop(ReplayState::Failed);
             return Some(Reply::Recorded);
         }
-        let (waiting, _) = self.outboxes.waiting_and_failed(queue, step.id);
         let mut next = step.items.iter().chain(&replay.held);
         let would_overtake = orders_dead_letters
             && self.outboxes.has_backlog(queue, step.id)
             && next.any(|item| item.target.as_ref().is_err_and(Failure::may_be_deletion));
-        if would_overtake || waiting.messages >= WAITING_MAX || waiting.bytes >= WAITING_BYTES_MAX {
+        if would_overtake || is_backlog_full {
             return Some(Reply::BacklogFull(step.id));
         }
         if replay.order.target.is_some() {

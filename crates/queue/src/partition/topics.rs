@@ -165,17 +165,22 @@ impl Partition {
         if deliver.messages.iter().all(|(number, _)| *number <= mark) {
             return without_effect(Reply::Delivered { inserted: 0 });
         }
+        // Behind lost entries, the missing batch may be lost, or may be repeated later. The queue then takes this batch
+        // and keeps its mark, so that it drops neither batch.
+        let has_gap = deliver.after.is_some_and(|after| after > mark);
+        if has_gap && self.after_loss.is_none() {
+            return without_effect(Reply::Outdated);
+        }
         if !slice.descriptor.accepts_transfers(partition) {
             return without_effect(Reply::TakesNoSends);
         }
-        if deliver
-            .capacity
-            .is_some_and(|it| slice.len() >= u64::from(it))
-        {
-            return without_effect(Reply::AtCapacity);
-        }
         let mut new = deliver.messages.iter().filter(|(number, _)| *number > mark);
-        if new.any(|(_, message)| slice.rejects_group_of(message)) {
+        let is_full = deliver
+            .capacity
+            .is_some_and(|capacity| slice.len() >= u64::from(capacity))
+            || new.any(|(_, message)| slice.rejects_group_of(message));
+        // Behind lost entries, the queue may be fuller than it was when it accepted this batch.
+        if is_full && self.after_loss.is_none() {
             return without_effect(Reply::AtCapacity);
         }
         let deadline_before = slice.next_deadline(now);
@@ -197,7 +202,9 @@ impl Partition {
         }
         let effects = effects(queue, slice, deadline_before, now);
         self.reindex(queue);
-        self.outboxes.set_mark(queue, deliver.source, mark);
+        if !has_gap {
+            self.outboxes.set_mark(queue, deliver.source, mark);
+        }
         let reply = Reply::Delivered { inserted };
         Outcome { reply, effects }
     }

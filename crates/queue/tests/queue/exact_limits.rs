@@ -142,6 +142,7 @@ fn a_standard_queue_deduplicates_deliveries() {
             source: PartitionId(1),
             messages,
             capacity: None,
+            after: None,
         }),
     );
     assert_eq!(queue.counts(0), (2, 0, 0));

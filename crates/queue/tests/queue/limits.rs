@@ -323,6 +323,7 @@ fn a_send_or_delivery_is_rejected_rather_than_losing_its_group() {
             source: PartitionId(4),
             messages: (1..).zip(messages).collect(),
             capacity: None,
+            after: None,
         })
     };
     assert_eq!(

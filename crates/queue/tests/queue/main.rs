@@ -31,6 +31,7 @@ mod option_guarantees;
 mod option_script;
 mod options;
 mod partition;
+mod pipelined_deliveries;
 mod processing;
 mod property;
 mod replays;

@@ -51,6 +51,7 @@ fn commands() -> [(&'static str, Command); 6] {
         source: PartitionId(4),
         messages: vec![(9, copy)],
         capacity: None,
+        after: None,
     };
     let messages = vec![with("m", 3, Some(60), Some(HOUR)), grouped("g", "plain")];
     let mut queue = Queue::standard();

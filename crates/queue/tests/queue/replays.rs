@@ -295,6 +295,18 @@ fn a_replay_waits_for_its_destination_and_the_history_for_the_replay() {
 }
 
 #[test]
+fn twice_as_many_copies_may_wait_for_pipelined_deliveries() {
+    let mut source = Source::new(QueueKind::Standard);
+    let level = Feature::PipelinedDeliveries.level();
+    source.host.set_level_and_day(0, level, 0);
+    source.send(8_100);
+    source.set_order(order(0, MINUTE));
+    assert_eq!(source.step(7_999), Some(Reply::Recorded));
+    assert_eq!(source.step(1), Some(Reply::Recorded));
+    assert_eq!(source.step(1), Some(Reply::BacklogFull(ID)));
+}
+
+#[test]
 fn a_replay_that_is_stopped_takes_no_more_steps() {
     let cancel = |it: &mut Source| {
         it.set_order(ReplayOrder {

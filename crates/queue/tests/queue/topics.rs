@@ -85,6 +85,7 @@ fn deliver(items: &[Item]) -> Operation {
         source: SOURCE,
         messages: items.iter().map(|it| (it.number, of(it))).collect(),
         capacity: None,
+        after: None,
     })
 }
 

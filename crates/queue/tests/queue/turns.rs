@@ -106,6 +106,7 @@ impl Cluster {
             source: PartitionId(9),
             messages,
             capacity: None,
+            after: None,
         };
         self.apply(at, self.descriptor.version, Operation::Deliver(deliver));
         self.groups

@@ -1,15 +1,23 @@
-//! Enlarges the batches of an outbox that has a backlog.
+//! Enlarges and pipelines the batches of an outbox that has a backlog.
 //!
-//! A lane moves one batch per commit, so the size of a batch limits its throughput while commits are slow. The lanes with
-//! a backlog for the same partition share the enlargement. A wide fan-out therefore keeps ordinary batches, and other
-//! lanes wait no longer behind it.
+//! The items in progress limit a lane's throughput while commits are slow. The lanes with a backlog for the same partition
+//! share the enlargement. A wide fan-out therefore keeps ordinary batches, and other lanes wait no longer behind it.
+//!
+//! A lane with a large limit divides it among several batches, and prepares one while the others are committed. Each further
+//! batch names the last item before it. The queue rejects a batch whose predecessor is missing, so no item is skipped.
 
 use std::sync::Arc;
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesOrdered;
 use hikyaku_cluster::extension::DELIVERED_MAX;
 use hikyaku_queue::{BATCH_SIZE_MAX, Destination, Feature, Item};
+use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
-use super::Lane;
+use super::{Lane, Stall};
+
+/// The least byte limit of a pipelined batch, in ordinary batches. It fills one log entry.
+const PIPELINED_FACTOR_MIN: usize = 2;
 
 /// The largest batch, in ordinary batches. It leaves a quarter of the destination's window to other lanes.
 const BATCH_FACTOR_MAX: usize = 6;
@@ -18,33 +26,80 @@ const BATCH_FACTOR_MAX: usize = 6;
 const _: () = assert!(BATCH_FACTOR_MAX * DELIVERED_MAX <= BATCH_SIZE_MAX as usize);
 
 impl Lane<'_> {
-    /// Enlarges an ordinary batch if more items wait behind it. Returns a lane with the limits of the new batch, and a guard
-    /// that counts the lane as backlogged.
-    pub(super) fn enlarge(
-        self,
-        destination: Destination,
-        batch: &mut Vec<(Item, u64)>,
-    ) -> (Self, Option<Arc<()>>) {
-        if !self.has_backlog(destination, batch)
-            || !self
-                .node
-                .catalogue()
-                .formats()
-                .supports(Feature::LargeDeliveries)
-        {
-            return (self, None);
+    /// Sends batches until the backlog ends, a batch fails, or no batch is in progress.
+    ///
+    /// Returns the result of the first batch. If a later batch has failed, the lane's next run begins with that batch.
+    pub(super) async fn attempt_backlog(self, to: Destination) -> Result<(), Stall> {
+        let _backlogged = Arc::clone(&self.relays.of(to.partition).backlogged_lanes);
+        let (sender, mut sent) = unbounded_channel();
+        let mut attempts = FuturesOrdered::new();
+        attempts.push_back(self.enlarged(to).attempt_next(to, &sender));
+        // `None` while the latest batch is being prepared.
+        let mut last_sent = None;
+        let mut first_result = None;
+        let mut has_failed = false;
+        loop {
+            tokio::select! {
+                biased;
+                number = sent.recv() => last_sent = number,
+                Some(result) = attempts.next() => {
+                    has_failed |= result.is_err();
+                    let first_result = *first_result.get_or_insert(result);
+                    if attempts.is_empty() {
+                        return first_result;
+                    }
+                }
+            }
+            if !has_failed
+                && let Some(next) = last_sent.and_then(|after| self.successor(to, after))
+                && attempts.len() < next.batches_max
+            {
+                last_sent = None;
+                attempts.push_back(next.attempt_next(to, &sender));
+            }
         }
-        let share = Arc::clone(&self.relays.of(destination.partition).backlogged_lanes);
-        let lanes = Arc::strong_count(&share) - 1;
+    }
+
+    async fn attempt_next(self, to: Destination, sent: &UnboundedSender<u64>) -> Result<(), Stall> {
+        if self.after.is_some() {
+            // The task that forwards the previous batch may be waiting for this thread.
+            tokio::task::yield_now().await;
+        }
+        let on_sent = |number| {
+            sent.send(number)
+                .expect("the receiver outlives the batches")
+        };
+        self.attempt_in_turn(to, self.next_batch(to), on_sent).await
+    }
+
+    /// The lane for the items behind `after`, if they are a backlog too.
+    fn successor(self, to: Destination, after: u64) -> Option<Self> {
         let lane = Self {
-            batch_factor: self.cap_by_share(destination, (BATCH_FACTOR_MAX / lanes).max(1)),
+            after: Some(after),
             ..self
         };
-        let larger = lane.next_batch(destination);
-        if larger.len() > batch.len() {
-            *batch = larger;
+        lane.has_backlog(to, &lane.next_batch(to))
+            .then(|| lane.enlarged(to))
+    }
+
+    /// The lane with the limits for a backlog. The caller must count among the backlogged lanes.
+    fn enlarged(self, to: Destination) -> Self {
+        let level = self.node.catalogue().formats();
+        if !level.supports(Feature::LargeDeliveries) {
+            return self;
         }
-        (lane, Some(share))
+        let lanes = Arc::strong_count(&self.relays.of(to.partition).backlogged_lanes) - 1;
+        let batch_factor = self.cap_by_share(to, (BATCH_FACTOR_MAX / lanes).max(1));
+        let batches_max = if level.supports(Feature::PipelinedDeliveries) {
+            (batch_factor / PIPELINED_FACTOR_MIN).max(1)
+        } else {
+            1
+        };
+        Self {
+            batch_factor,
+            batches_max,
+            ..self
+        }
     }
 
     /// Whether more items wait behind a batch.
@@ -54,13 +109,21 @@ impl Lane<'_> {
             .with_outboxes(|outboxes| outboxes.items_after(destination, last).next().is_some())
     }
 
+    /// The lane with no larger batches than the current share of the queue's owner allows.
+    pub(super) fn within_share(mut self, destination: Destination) -> Self {
+        if self.batch_factor > 1 {
+            self.batch_factor = self.cap_by_share(destination, self.batch_factor);
+        }
+        self
+    }
+
     /// Limits a batch factor to the share of background work that the queue's owner has.
     fn cap_by_share(self, destination: Destination, factor: usize) -> usize {
         let Some(queue) = self.node.catalogue().get(destination.queue) else {
             return 1;
         };
         let background = self.node.background();
-        match background.share(queue.tenant) {
+        match background.step_share(queue.tenant) {
             Some(share) if (share as usize) < factor => {
                 background.note_limited(queue.tenant);
                 share as usize

@@ -172,8 +172,8 @@ async fn after_an_ending_point_nothing_follows_until_a_replay_without_one() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn new_messages_follow_in_order_and_each_once_while_publishing_continues() {
     /// More than a replay takes from the archive while its queue has no room.
-    const ARCHIVED: usize = 4_700;
-    const ALL: usize = 5_500;
+    const ARCHIVED: usize = 10_100;
+    const ALL: usize = 10_900;
     let archive = Archive::start().await;
     let (fixture, start) = (&archive.fixture, archive.pause().await);
     archive.publish(0..ARCHIVED).await;

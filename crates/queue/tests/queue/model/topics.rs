@@ -62,6 +62,9 @@ impl Model {
         let Some((_, (last, _))) = new.last() else {
             return Reply::Delivered { inserted: 0 };
         };
+        if deliver.after.unwrap_or(0) > highest.unwrap_or(0) {
+            return Reply::Outdated;
+        }
         let queue = self.queue_mut(id);
         let mut takes = queue
             .descriptor
