@@ -9,7 +9,7 @@ const PART_MAX: usize = 128;
 
 /// The client of a receive: its address, its access key, its user agent and any role. One shared text, so that a
 /// receive has little to carry.
-#[derive(Clone, PartialEq, Eq)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Consumer(Arc<str>);
 
 impl Consumer {

@@ -70,8 +70,8 @@ fn polls_by_leader(
         };
         let consumers = list.consumers();
         let mut counts: BTreeMap<_, (&Consumer, u32)> = BTreeMap::new();
-        for consumer in &consumers {
-            counts.entry(consumer.identity()).or_insert((consumer, 0)).1 += 1;
+        for (consumer, polls) in &consumers {
+            counts.entry(consumer.identity()).or_insert((consumer, 0)).1 += polls;
         }
         for (consumer, polls) in counts.into_values().take(CONSUMERS_REPORTED) {
             reports.entry(leader).or_default().push(wire::WaitingPolls {

@@ -3,6 +3,7 @@
 //! No poll waits while a permit is available. A poll that is dropped passes its permit on.
 
 use std::collections::BTreeMap;
+use std::collections::btree_map::Entry;
 use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
@@ -42,6 +43,8 @@ pub struct WaitList {
 
 struct State {
     polls: BTreeMap<PollKey, Poll>,
+    /// How many of `polls` each consumer has, so that a report does not visit every poll.
+    consumers: BTreeMap<Consumer, u32>,
     next_ticket: u64,
     supply: Supply,
     /// The permits that polls hold.
@@ -113,6 +116,7 @@ impl WaitList {
             partitions,
             state: Mutex::new(State {
                 polls: BTreeMap::new(),
+                consumers: BTreeMap::new(),
                 next_ticket: 0,
                 supply,
                 permits: 0,
@@ -142,7 +146,7 @@ impl WaitList {
         let key = (until, state.next_ticket);
         let (sender, receiver) = oneshot::channel();
         let consumer = consumer.cloned();
-        state.polls.insert(
+        state.add_poll(
             key,
             Poll {
                 max,
@@ -192,14 +196,9 @@ impl WaitList {
         state.polls.is_empty() && state.permits == 0 && state.used_at.elapsed() > UNUSED_AFTER
     }
 
-    /// The consumer of each waiting poll.
-    pub(super) fn consumers(&self) -> Vec<Consumer> {
-        let state = self.state.lock();
-        state
-            .polls
-            .values()
-            .filter_map(|poll| poll.consumer.clone())
-            .collect()
+    /// The consumers of the waiting polls, each with its number of polls.
+    pub(super) fn consumers(&self) -> BTreeMap<Consumer, u32> {
+        self.state.lock().consumers.clone()
     }
 
     /// Offers a partition's messages to at most `receives` polls. Returns whether a poll was waiting.
@@ -276,7 +275,7 @@ impl WaitList {
         while let Some((key, max)) = state.next_poll()
             && let Some(claim) = self.claim(state, max, &[])
         {
-            let poll = state.polls.remove(&key).expect("the poll was just found");
+            let poll = state.remove_poll(key).expect("the poll was just found");
             // A poll leaves the list before it drops its receiver.
             poll.sender.send(claim).ok();
         }
@@ -313,6 +312,26 @@ impl WaitList {
 }
 
 impl State {
+    fn add_poll(&mut self, key: PollKey, poll: Poll) {
+        if let Some(consumer) = &poll.consumer {
+            *self.consumers.entry(consumer.clone()).or_default() += 1;
+        }
+        self.polls.insert(key, poll);
+    }
+
+    fn remove_poll(&mut self, key: PollKey) -> Option<Poll> {
+        let mut poll = self.polls.remove(&key)?;
+        if let Some(consumer) = poll.consumer.take()
+            && let Entry::Occupied(mut polls) = self.consumers.entry(consumer)
+        {
+            *polls.get_mut() -= 1;
+            if *polls.get() == 0 {
+                polls.remove();
+            }
+        }
+        Some(poll)
+    }
+
     /// The poll that gets the next permit, and its most messages.
     ///
     /// Polls are served in the order of their expiry. The credit of an empty queue goes to the poll that expires last,
@@ -345,7 +364,7 @@ impl<'a> Waiting<'a> {
 impl Drop for Waiting<'_> {
     fn drop(&mut self) {
         let mut state = self.list.state.lock();
-        state.polls.remove(&self.key);
+        state.remove_poll(self.key);
         state.used_at = Instant::now();
         drop(state);
         if let Ok(claim) = self.receiver.try_recv() {
@@ -407,6 +426,22 @@ mod tests {
         drop(late);
         assert!(early.permit().await.is_none());
         assert!(middle.permit().await.is_some());
+    }
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn a_consumer_is_counted_until_its_polls_get_a_permit_or_are_dropped() {
+        let list = list(2);
+        let consumer = Consumer::new([10, 0, 0, 7].into(), Some("AKIA1"), None);
+        let until = Instant::now() + Duration::from_secs(20);
+        let polls = [(); 3].map(|()| list.join(1, until, Some(&consumer)).err().unwrap());
+        let _anonymous = waiting(&list, 30);
+        assert_eq!(list.consumers(), BTreeMap::from([(consumer.clone(), 3)]));
+
+        list.offer(0, 1, 1);
+        assert_eq!(list.consumers(), BTreeMap::from([(consumer, 2)]));
+
+        drop(polls);
+        assert_eq!(list.consumers(), BTreeMap::new());
     }
 
     #[tokio::test(crate = "seeded", start_paused = true)]
