@@ -7,13 +7,13 @@ use futures_util::future::join_all;
 use hikyaku_cluster::{
     BodyMemory, CallError, ConditionKind, Node, Outgoing, ReceiveError, ReceiveRequest, SendFailure,
 };
-use hikyaku_metadata::{CreateQueue, QueueRecord, TenantId};
+use hikyaku_metadata::{Attributes, CreateQueue, QueueRecord, TenantId};
 use tokio::time::{sleep, timeout};
 
 use super::health::reporters;
 use super::support::{
-    Expect, cluster_with, create_queue, delete_all, message, new_queue, ordered, queue, send,
-    start_with_queue, stop_all, try_send, up_to, waiting,
+    Expect, cluster_with, create_queue, delete_all, message, new_queue, ordered, queue, queue_with,
+    send, start_with_queue, stop_all, try_send, up_to, waiting,
 };
 
 /// Sends to new message groups, and returns the first rejection.
@@ -221,4 +221,35 @@ async fn large_batches_that_lack_memory_do_not_delay_other_polls() {
         .await
         .expect("no poll waits until it expires");
     assert!(!counts.contains(&0), "{counts:?}");
+}
+
+/// The probes keep reporting the backlog, so a poll that kept waiting would repeat its receive at every report.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn long_polls_of_a_wide_queue_end_when_their_tenant_is_throttled() {
+    const POLLS: usize = 50;
+    let throttled = ReceiveError::Call(CallError::MemoryFull);
+    let nodes = cluster_with(|settings| settings.memory_bytes = 128 << 10).await;
+    let node = &nodes[0];
+    let attributes = Attributes {
+        spread_width: Some(2),
+        visibility_timeout_ms: Some(3_600_000),
+        ..Attributes::default()
+    };
+    let backlog = queue_with(node, "backlog", false, attributes).await;
+    for _ in 0..200 {
+        send(node, &backlog, (0..10).map(message).collect()).await;
+    }
+    let filler = queue(node, "filler.fifo", true).await;
+    assert!(fill(node, &filler).await.is_some());
+    let mut is_throttled = false;
+    for _ in 0..100 {
+        is_throttled |= node.receive(&backlog, up_to(10)).await.err() == Some(throttled);
+    }
+    assert!(is_throttled);
+
+    let polls = join_all((0..POLLS).map(|_| node.receive(&backlog, waiting(20)))).await;
+
+    let errors: Vec<_> = polls.into_iter().filter_map(Result::err).collect();
+    assert!(errors.iter().all(|error| *error == throttled), "{errors:?}");
+    assert!(errors.len() > POLLS / 2, "{errors:?}");
 }

@@ -17,6 +17,10 @@ use crate::router::CallError;
 /// How long an expired poll waits for the result of another poll's check, before it starts its own check.
 const SHARED_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
+/// A poll on several partitions ends after so many rejected receives. The probes keep offering the same messages, and only a
+/// client's retry counts towards its tenant's limits. The first rejections may concern only one partition.
+const REJECTIONS_MAX: usize = 3;
+
 impl Receive<'_> {
     /// Waits for the messages of a queue with one partition.
     pub(super) async fn wait_at_one(&self, pending: &mut PendingReceive, partition: PartitionId) {
@@ -54,6 +58,7 @@ impl Receive<'_> {
         attempt: Option<&str>,
     ) {
         let list = self.node.wait_lists().of(self.tenant, self.queue);
+        let mut rejections = 0;
         while !self.left().is_zero() {
             let permit = match self.join(&list) {
                 Ok(permit) => Some(permit),
@@ -64,8 +69,10 @@ impl Receive<'_> {
             if !self.node.router().has_leader(partition) {
                 continue;
             }
-            pending.add(self.use_permit(permit, self.request.max, attempt).await);
-            if pending.cannot_continue() {
+            let answer = self.use_permit(permit, self.request.max, attempt).await;
+            rejections += usize::from(self.is_rejection(&answer));
+            pending.add(answer);
+            if pending.cannot_continue() || rejections == REJECTIONS_MAX {
                 return;
             }
             if !pending.is_empty() {
@@ -79,6 +86,15 @@ impl Receive<'_> {
         // A short poll has been to the leaders before it waited for the delivery turn.
         if !self.request.wait.is_zero() {
             self.expire(pending, &list, attempt).await;
+        }
+    }
+
+    /// Whether a receive has failed without waiting for a leader or for memory.
+    fn is_rejection(&self, answer: &Result<PartitionAnswer, CallError>) -> bool {
+        match answer {
+            Err(CallError::Unavailable { .. }) => false,
+            Err(CallError::NoRoom { bytes }) => *bytes > self.memory.response_bytes_max(),
+            Ok(_) | Err(_) => outcome_of(answer) == Outcome::Failed,
         }
     }
 
