@@ -92,7 +92,13 @@ impl Default for PartitionLimits {
     }
 }
 
-type Fetch = BoxFuture<'static, (QueueId, Result<Option<Descriptor>, ControlUnavailable>)>;
+/// The result of a request for a queue's descriptor.
+struct Fetched {
+    queue: QueueId,
+    descriptor: Result<Option<Descriptor>, ControlUnavailable>,
+    /// Whether the request had to wait for a pause of the queue's owner; see `descriptor_pauses.rs`.
+    was_paused: bool,
+}
 
 /// The state of the task. [`LeaderTask::new`] makes it.
 pub struct LeaderTask {
@@ -118,7 +124,7 @@ pub struct LeaderTask {
     linger_until: Option<Instant>,
     pacing: Pacing,
     proposals: FuturesUnordered<Proposal>,
-    fetches: FuturesUnordered<Fetch>,
+    fetches: FuturesUnordered<BoxFuture<'static, Fetched>>,
     /// Calls that wait for their queue's descriptor.
     without_descriptor: BTreeMap<QueueId, Vec<Call>>,
     long_polls: LongPolls,
@@ -260,7 +266,7 @@ impl LeaderTask {
                     }
                 }
                 Some((result, calls)) = self.proposals.next() => self.finish(result, calls),
-                Some((queue, descriptor)) = self.fetches.next() => self.fetched(queue, descriptor),
+                Some(fetched) = self.fetches.next() => self.fetched(fetched),
                 Some(queue) = self.turn_asks.in_progress.next() => self.asked_for_turn(queue),
                 changed = self.leadership.changed() => {
                     if changed.is_err() {

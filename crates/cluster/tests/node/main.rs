@@ -6,6 +6,7 @@ mod catalogues;
 mod catch_up;
 mod connectivity;
 mod consumption;
+mod descriptor_pauses;
 mod digests;
 mod encryption;
 mod entries;

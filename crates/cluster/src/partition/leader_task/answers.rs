@@ -7,7 +7,7 @@ use hikyaku_queue::{Descriptor, Effects, Operation, QueueId, Reply, Sent};
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
-use super::LeaderTask;
+use super::{Fetched, LeaderTask};
 use crate::metadata::control_plane::ControlUnavailable;
 use crate::partition::call::{Answered, Call, SubmitError, own_call};
 use crate::partition::pending_deliveries::Contention;
@@ -170,7 +170,11 @@ impl LeaderTask {
                 if let Some(until) = pause {
                     tokio::time::sleep_until(until).await;
                 }
-                (queue, control.describe(queue).await)
+                Fetched {
+                    queue,
+                    descriptor: control.describe(queue).await,
+                    was_paused: pause.is_some(),
+                }
             }));
         }
     }
@@ -185,14 +189,16 @@ impl LeaderTask {
         }
     }
 
-    pub(super) fn fetched(
-        &mut self,
-        queue: QueueId,
-        descriptor: Result<Option<Descriptor>, ControlUnavailable>,
-    ) {
-        let calls = self.without_descriptor.remove(&queue).unwrap_or_default();
-        match descriptor {
-            Ok(Some(descriptor)) => self.enqueue_behind(descriptor, calls),
+    pub(super) fn fetched(&mut self, fetched: Fetched) {
+        let queue = fetched.queue;
+        let mut calls = self.without_descriptor.remove(&queue).unwrap_or_default();
+        match fetched.descriptor {
+            Ok(Some(descriptor)) => {
+                if fetched.was_paused {
+                    self.retry_paused_writes(&mut calls);
+                }
+                self.enqueue_behind(descriptor, calls);
+            }
             Ok(None) => {
                 let now_ms = self.now_ms();
                 let own = |call: &Call| call.command.queue == queue;
