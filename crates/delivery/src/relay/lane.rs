@@ -420,26 +420,48 @@ impl Lane<'_> {
         state.progress.notify_waiters();
     }
 
+    /// The purposes of the items that a successful batch shows to be taken, and that no earlier response has shown.
+    ///
+    /// They include the items of earlier batches, whose responses may be late or lost.
+    fn newly_taken(self, destination: Destination, batch: &[(Item, u64)]) -> Vec<Purpose> {
+        let known = self
+            .relays
+            .of(self.source.partition())
+            .taken_by(destination);
+        let mut purposes = Vec::new();
+        if let Some(after) = self.after {
+            self.source.with_outboxes(|outboxes| {
+                let items = outboxes.items_after(destination, known);
+                let earlier = items.take_while(|item| item.number <= after);
+                purposes.extend(earlier.map(|item| item.purpose));
+            });
+        }
+        let own = batch.iter().filter(|(item, _)| item.number > known);
+        purposes.extend(own.map(|(item, _)| item.purpose));
+        purposes
+    }
+
     fn note_taken(self, destination: Destination, batch: &[(Item, u64)]) {
+        let purposes = self.newly_taken(destination, batch);
         self.advance(destination, batch);
-        let replayed = batch
+        let replayed = purposes
             .iter()
-            .filter(|(item, _)| item.purpose == Purpose::Replay);
+            .filter(|purpose| **purpose == Purpose::Replay);
         if replayed.count() >= DELIVERED_MAX {
             self.relays
                 .of(self.source.partition())
                 .needs_trim
                 .notify_one();
         }
-        let dead_letters = batch
+        let dead_letters = purposes
             .iter()
-            .filter(|(item, _)| item.purpose == Purpose::DeadLetter);
+            .filter(|purpose| **purpose == Purpose::DeadLetter);
         if let count @ 1.. = dead_letters.count() {
             self.node.note_dead_letters(destination.queue, count as u32);
         }
         let counts = &mut self.relays.counts().deliveries;
-        for (item, _) in batch {
-            match item.purpose {
+        for purpose in purposes {
+            match purpose {
                 Purpose::Queue => counts.delivered += 1,
                 Purpose::DeadLetter => counts.dead_lettered += 1,
                 Purpose::Buffer | Purpose::Replay => {}

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesOrdered;
 use hikyaku_cluster::extension::DELIVERED_MAX;
-use hikyaku_queue::{BATCH_SIZE_MAX, Destination, Feature, Item};
+use hikyaku_queue::{BATCH_SIZE_MAX, Destination, Feature, Item, Purpose};
 use tokio::sync::mpsc::{UnboundedSender, unbounded_channel};
 
 use super::{Lane, Stall};
@@ -28,7 +28,7 @@ const _: () = assert!(BATCH_FACTOR_MAX * DELIVERED_MAX <= BATCH_SIZE_MAX as usiz
 impl Lane<'_> {
     /// Sends batches until the backlog ends, a batch fails, or no batch is in progress.
     ///
-    /// Returns the result of the first batch. If a later batch has failed, the lane's next run begins with that batch.
+    /// Fails only if no batch has succeeded, with the error of the first. The lane's next run begins behind the last success.
     pub(super) async fn attempt_backlog(self, to: Destination) -> Result<(), Stall> {
         let _backlogged = Arc::clone(&self.relays.of(to.partition).backlogged_lanes);
         let (sender, mut sent) = unbounded_channel();
@@ -36,7 +36,7 @@ impl Lane<'_> {
         attempts.push_back(self.enlarged(to).attempt_next(to, &sender));
         // `None` while the latest batch is being prepared.
         let mut last_sent = None;
-        let mut first_result = None;
+        let mut outcome: Option<Result<(), Stall>> = None;
         let mut has_failed = false;
         loop {
             tokio::select! {
@@ -44,10 +44,11 @@ impl Lane<'_> {
                 number = sent.recv() => last_sent = number,
                 Some(result) = attempts.next() => {
                     has_failed |= result.is_err();
-                    let first_result = *first_result.get_or_insert(result);
+                    let combined = outcome.map_or(result, |earlier| result.or(earlier));
                     if attempts.is_empty() {
-                        return first_result;
+                        return combined;
                     }
+                    outcome = Some(combined);
                 }
             }
             if !has_failed
@@ -90,7 +91,7 @@ impl Lane<'_> {
         }
         let lanes = Arc::strong_count(&self.relays.of(to.partition).backlogged_lanes) - 1;
         let batch_factor = self.cap_by_share(to, (BATCH_FACTOR_MAX / lanes).max(1));
-        let batches_max = if level.supports(Feature::PipelinedDeliveries) {
+        let batches_max = if level.supports(Feature::PipelinedDeliveries) && !self.is_buffer(to) {
             (batch_factor / PIPELINED_FACTOR_MIN).max(1)
         } else {
             1
@@ -100,6 +101,15 @@ impl Lane<'_> {
             batches_max,
             ..self
         }
+    }
+
+    /// Whether the destination is the buffer of an HTTP subscription. Its endpoint limits its throughput, and a full buffer
+    /// would log and reject every batch in progress.
+    fn is_buffer(self, destination: Destination) -> bool {
+        self.source.with_outboxes(|outboxes| {
+            let first = outboxes.items_after(destination, 0).next();
+            first.is_some_and(|item| item.purpose == Purpose::Buffer)
+        })
     }
 
     /// Whether more items wait behind a batch.
