@@ -120,6 +120,16 @@ const fn often(
     }
 }
 
+/// What all seeds of a case have in common.
+struct Setup {
+    topology: Topology,
+    kind: Kind,
+    spread: Spread,
+    dead_letters: Option<DeadLetters>,
+    /// The share of the seeds that have a router.
+    router_share: f64,
+}
+
 /// The faults of a run, and the checks that are made between its steps.
 struct Run<'a> {
     site: &'a Site,
@@ -140,11 +150,41 @@ struct Run<'a> {
 /// When clients cannot do their work, replicas differ, or the cluster does not become whole again.
 pub fn run(
     seed: u64,
-    mut topology: Topology,
+    topology: Topology,
     kind: Kind,
     spread: Spread,
     dead_letters: Option<DeadLetters>,
 ) -> Outcome {
+    let setup = Setup {
+        topology,
+        kind,
+        spread,
+        dead_letters,
+        router_share: ROUTER_SHARE,
+    };
+    run_setup(seed, setup)
+}
+
+/// Like [`run`], with a router in every seed.
+pub fn run_with_router(seed: u64, topology: Topology, kind: Kind) -> Outcome {
+    let setup = Setup {
+        topology,
+        kind,
+        spread: Spread::OfItsKind,
+        dead_letters: None,
+        router_share: 1.0,
+    };
+    run_setup(seed, setup)
+}
+
+fn run_setup(seed: u64, setup: Setup) -> Outcome {
+    let Setup {
+        mut topology,
+        kind,
+        spread,
+        dead_letters,
+        router_share,
+    } = setup;
     // Cases with the same seed would otherwise have the same settings and faults.
     let case = format!("{topology:?} {kind:?} {spread:?} {dead_letters:?}");
     let seed = BuildHasherDefault::<DefaultHasher>::default().hash_one((seed, case));
@@ -164,7 +204,7 @@ pub fn run(
         variation::draw_backlog(&mut site, &mut rng);
     }
     println!("{FIRED}Backlog {}", u8::from(has_backlog));
-    let has_router = rng.random_bool(ROUTER_SHARE);
+    let has_router = rng.random_bool(router_share);
     site.router_polls = has_router.then(RouterPolls::default);
     println!("{FIRED}Router {}", u8::from(has_router));
     let load_percent = if has_router { ROUTED_LOAD_PERCENT } else { 100 };

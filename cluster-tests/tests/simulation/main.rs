@@ -82,11 +82,12 @@ const THREE: Topology = Topology {
 const FIVE: Topology = Topology::FIVE_REPLICAS.with_small_messages();
 
 /// A row has the name of a case and its run. No seed may break a promise, unless the row names the rule that one `breaks`.
+/// A row can also name what its default seed `fires`.
 macro_rules! cases {
     (@expected) => { Expected::Kept };
     (@expected $rule:ident) => { Expected::Broken(Rule::$rule) };
-    ($($name:literal => $run:expr $(, breaks $rule:ident)?;)+) => {
-        &[$(Case { name: $name, run: $run, expected: cases!(@expected $($rule)?) }),+]
+    ($($name:literal => $run:expr $(, breaks $rule:ident)? $(, fires $event:literal)?;)+) => {
+        &[$(Case { name: $name, run: $run, expected: cases!(@expected $($rule)?), fires: &[$($event)?] }),+]
     };
 }
 
@@ -98,7 +99,7 @@ const CASES: &[Case] = cases! {
     "long::extended::three_nodes_keep_their_promises_while_a_standard_queue_spreads_and_shrinks" =>
         |seed| cluster::run(seed, THREE, Standard, Changing, None);
     "long::three_nodes_keep_their_promises_on_a_fifo_queue" =>
-        |seed| cluster::run(seed, THREE, Fifo, OfItsKind, None);
+        |seed| cluster::run_with_router(seed, THREE, Fifo), fires "CancelledReceivesChecked";
     "long::extended::three_nodes_keep_their_promises_on_a_fifo_queue_of_many_partitions" =>
         |seed| cluster::run(seed, THREE, FifoByMessageGroup, OfItsKind, None);
     "long::extended::three_nodes_keep_their_promises_on_dead_letters_of_a_spreading_queue_that_move_back" =>

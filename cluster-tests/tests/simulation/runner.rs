@@ -59,6 +59,8 @@ pub struct Case {
     pub run: fn(u64) -> Outcome,
     /// What the history checker must report.
     pub expected: Expected,
+    /// What must occur with the default seed, so that a check cannot pass because it never ran.
+    pub fires: &'static [&'static str],
 }
 
 /// The result of one run.
@@ -218,6 +220,10 @@ fn run_seeds(case: &Case, repeat: bool) -> Result<(), String> {
                 kept(case, seed, &run)
             })?;
             let fired = fired.into_inner().unwrap_or_else(PoisonError::into_inner);
+            let is_missing = |event: &&&str| fired.get(**event).is_none_or(|times| *times == 0);
+            if let Some(event) = case.fires.iter().find(is_missing).filter(|_| first == 1) {
+                return Err(format!("the default seed has no {event}"));
+            }
             if seeds < SEEDS_FOR_EVERY_FAULT {
                 return Ok(());
             }
