@@ -428,17 +428,13 @@ impl Lane<'_> {
             .relays
             .of(self.source.partition())
             .taken_by(destination);
-        let mut purposes = Vec::new();
-        if let Some(after) = self.after {
-            self.source.with_outboxes(|outboxes| {
-                let items = outboxes.items_after(destination, known);
-                let earlier = items.take_while(|item| item.number <= after);
-                purposes.extend(earlier.map(|item| item.purpose));
-            });
-        }
-        let own = batch.iter().filter(|(item, _)| item.number > known);
-        purposes.extend(own.map(|(item, _)| item.purpose));
-        purposes
+        let last = batch.last().map_or(0, |(item, _)| item.number);
+        // A trim also resets `known`, so only the outbox tells whether a later batch has covered this one.
+        self.source.with_outboxes(|outboxes| {
+            let items = outboxes.items_after(destination, known);
+            let taken = items.take_while(|item| item.number <= last);
+            taken.map(|item| item.purpose).collect()
+        })
     }
 
     fn note_taken(self, destination: Destination, batch: &[(Item, u64)]) {

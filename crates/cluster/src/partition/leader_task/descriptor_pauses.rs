@@ -5,11 +5,10 @@
 
 use std::time::Duration;
 
-use hikyaku_queue::{Operation, QueueId};
+use hikyaku_queue::QueueId;
 use tokio::time::Instant;
 
 use super::LeaderTask;
-use crate::partition::call::{Call, SubmitError};
 
 /// Visiting fewer groups and token buckets takes at most a millisecond.
 const MANY_GROUPS: u32 = 2_000;
@@ -42,29 +41,4 @@ impl LeaderTask {
         let until = *self.descriptor_pauses.get(&self.owner_of(queue))?;
         (until > Instant::now() && self.many_groups(queue).is_some()).then_some(until)
     }
-
-    /// Makes the routers repeat the writes that have waited for a pause, and leaves the other calls.
-    ///
-    /// A router measures only first attempts. Otherwise it would take the pause for congestion, and slow other tenants.
-    pub(super) fn retry_paused_writes(&self, calls: &mut Vec<Call>) {
-        let leader_node = self.leadership.borrow().leader_node;
-        for write in calls.extract_if(.., |call| is_routed_write(call)) {
-            write.refuse(SubmitError::NotLeader {
-                leader_node,
-                no_effect: true,
-            });
-        }
-    }
-}
-
-/// Whether a router measures the latency of the call.
-fn is_routed_write(call: &Call) -> bool {
-    call.answer.is_some()
-        && matches!(
-            call.command.operation,
-            Operation::Send { .. }
-                | Operation::Delete { .. }
-                | Operation::Publish(_)
-                | Operation::Emit(_)
-        )
 }
