@@ -96,8 +96,8 @@ impl Default for PartitionLimits {
 struct Fetched {
     queue: QueueId,
     descriptor: Result<Option<Descriptor>, ControlUnavailable>,
-    /// Whether the request had to wait for a pause of the queue's owner; see `descriptor_pauses.rs`.
-    was_paused: bool,
+    /// How long the request took, including a pause of the queue's owner (`descriptor_pauses.rs`).
+    duration: Duration,
 }
 
 /// The state of the task. [`LeaderTask::new`] makes it.

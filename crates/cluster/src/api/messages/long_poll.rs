@@ -18,7 +18,7 @@ use crate::router::CallError;
 const SHARED_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// A poll on several partitions ends after so many rejected receives. The probes keep offering the same messages, and only a
-/// client's retry counts towards its tenant's limits. The first rejections may concern only one partition.
+/// client's retry counts towards its tenant's limits. Until then, the poll can use the offers of other partitions.
 const REJECTIONS_MAX: usize = 3;
 
 impl Receive<'_> {

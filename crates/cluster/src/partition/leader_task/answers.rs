@@ -2,6 +2,7 @@
 //! lacked.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use hikyaku_queue::{Descriptor, Effects, Operation, QueueId, Reply, Sent};
 use std::sync::atomic::Ordering;
@@ -12,6 +13,9 @@ use crate::metadata::control_plane::ControlUnavailable;
 use crate::partition::call::{Answered, Call, SubmitError, own_call};
 use crate::partition::pending_deliveries::Contention;
 use crate::partition::unconfirmed_deliveries::UnconfirmedDeliveries;
+
+/// A write that has waited longer for a descriptor is repeated, so that its router does not measure the wait.
+const MEASURED_FETCH_MAX: Duration = Duration::from_millis(20);
 
 impl LeaderTask {
     pub(super) fn answer(&mut self, mut call: Call, reply: Reply, now_ms: u64) {
@@ -165,18 +169,25 @@ impl LeaderTask {
         let waiting = self.without_descriptor.entry(queue).or_default();
         waiting.push(call);
         if waiting.len() == 1 {
-            let (control, pause) = (self.view.control.clone(), self.descriptor_pause(queue));
-            self.fetches.push(Box::pin(async move {
-                if let Some(until) = pause {
-                    tokio::time::sleep_until(until).await;
-                }
-                Fetched {
-                    queue,
-                    descriptor: control.describe(queue).await,
-                    was_paused: pause.is_some(),
-                }
-            }));
+            self.fetch_descriptor(queue, self.descriptor_pause(queue));
         }
+    }
+
+    /// Requests a descriptor from the metadata leader, after the end of a pause. [`Self::fetched`] gets the result.
+    pub(super) fn fetch_descriptor(&mut self, queue: QueueId, pause_end: Option<Instant>) {
+        let control = self.view.control.clone();
+        let started = Instant::now();
+        self.fetches.push(Box::pin(async move {
+            if let Some(until) = pause_end {
+                tokio::time::sleep_until(until).await;
+            }
+            let descriptor = control.describe(queue).await;
+            Fetched {
+                queue,
+                descriptor,
+                duration: started.elapsed(),
+            }
+        }));
     }
 
     /// Proposes a descriptor, and then the calls that need it. They may be for a source of its queue.
@@ -194,8 +205,8 @@ impl LeaderTask {
         let mut calls = self.without_descriptor.remove(&queue).unwrap_or_default();
         match fetched.descriptor {
             Ok(Some(descriptor)) => {
-                if fetched.was_paused {
-                    self.retry_paused_writes(&mut calls);
+                if fetched.duration > MEASURED_FETCH_MAX {
+                    self.retry_writes(&mut calls);
                 }
                 self.enqueue_behind(descriptor, calls);
             }
@@ -222,4 +233,29 @@ impl LeaderTask {
             }
         }
     }
+
+    /// Makes the routers repeat the writes that have waited for a descriptor, and leaves the other calls.
+    ///
+    /// A router measures only first attempts. Otherwise it would take the wait for congestion, and slow other tenants.
+    fn retry_writes(&self, calls: &mut Vec<Call>) {
+        let leader_node = self.leadership.borrow().leader_node;
+        for write in calls.extract_if(.., |call| is_routed_write(call)) {
+            write.refuse(SubmitError::NotLeader {
+                leader_node,
+                no_effect: true,
+            });
+        }
+    }
+}
+
+/// Whether a router measures the latency of the call.
+fn is_routed_write(call: &Call) -> bool {
+    call.answer.is_some()
+        && matches!(
+            call.command.operation,
+            Operation::Send { .. }
+                | Operation::Delete { .. }
+                | Operation::Publish(_)
+                | Operation::Emit(_)
+        )
 }

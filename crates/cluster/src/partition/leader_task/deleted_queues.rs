@@ -18,13 +18,13 @@ impl LeaderTask {
         let queues = self
             .group
             .with_machine(|machine| machine.0.queues_without_slice());
-        let deleted = queues
+        let deleted: Vec<_> = queues
             .into_iter()
-            .filter(|queue| self.view.catalogue.is_probably_deleted(*queue));
-        for queue in deleted.take(SWEEP_QUEUES_MAX) {
-            let control = self.view.control.clone();
-            let fetch = async move { (queue, control.describe(queue).await) };
-            self.fetches.push(Box::pin(fetch));
+            .filter(|queue| self.view.catalogue.is_probably_deleted(*queue))
+            .take(SWEEP_QUEUES_MAX)
+            .collect();
+        for queue in deleted {
+            self.fetch_descriptor(queue, None);
         }
     }
 }
