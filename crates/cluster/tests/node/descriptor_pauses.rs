@@ -30,8 +30,8 @@ async fn set_cap(node: &Node, queue: &QueueRecord, cap: &str) {
 async fn a_send_that_waits_for_its_own_tenants_pause_slows_no_other_tenant() {
     let node = start(&Arc::new(SimDisk::new(1))).await;
     let jobs = queue(&node, "jobs.fifo", true).await;
-    for batch in 0..14 {
-        let messages = (0..1_000).map(|number| ordered(&format!("{batch}-{number}"), 0));
+    for batch in 0..140 {
+        let messages = (0..100).map(|number| ordered(&format!("{batch}-{number}"), 0));
         send(&node, &jobs, messages.collect()).await;
         // The tenant stays nearly idle.
         sleep(Duration::from_secs(1)).await;
