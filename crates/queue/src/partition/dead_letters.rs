@@ -15,7 +15,7 @@ use crate::command::{Command, Operation};
 use crate::descriptor::{QueueKind, Redrive};
 use crate::ids::{PackedName, QueueId};
 use crate::options::OnExpiry;
-use crate::reply::{DeadLetterMove, ExpiryReason, Outcome};
+use crate::reply::{DeadLetterMove, Effects, ExpiryReason, Outcome};
 use crate::slice::dead_lettering::{DeadLettering, RemovedMessage};
 
 /// Where a message can go that was received too often.
@@ -129,7 +129,6 @@ impl Partition {
             if slice.descriptor.purge_epoch != transfer.purge_epoch {
                 continue;
             }
-            let deadline_before = slice.next_deadline(now);
             let outcome = &mut outcomes[transfer.command];
             let name = PackedName::new(index, ordinal);
             let message = &transfer.message;
@@ -146,7 +145,11 @@ impl Partition {
                 Arrival::Redriven => slice.accept_redriven(name, now, message),
                 Arrival::Due => slice.accept_due(name, now, message),
             }
-            let more = effects(target, slice, deadline_before, now);
+            // The leader may have passed the deadline while this entry was committed, and found the target empty.
+            let more = Effects {
+                deadline_changed: vec![target],
+                ..effects(target, slice, None, now)
+            };
             outcome.effects.add(more);
             self.reindex(target);
         }

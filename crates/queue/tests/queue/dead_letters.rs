@@ -1,7 +1,8 @@
 //! Stories of messages that were received too often.
 
 use hikyaku_queue::{
-    Descriptor, Look, Operation, Partition, PartitionId, QueueId, QueueKind, Redrive, Reply,
+    Descriptor, Look, Operation, Partition, PartitionId, QueueId, QueueKind, QueueOptions, Redrive,
+    Reply,
 };
 
 use crate::support::{FIFO, HOUR, QUEUE, Queue, SECOND, descriptor, grouped};
@@ -43,6 +44,32 @@ fn the_receive_beyond_the_limit_moves_the_message() {
     let live = queue.partition.live_runs();
     assert_eq!(live.len(), 1);
     assert_eq!(live[0].first_index, first.name.index);
+}
+
+#[test]
+fn a_move_into_a_queue_without_a_token_wakes_its_polls() {
+    for kind in [QueueKind::Standard, FIFO] {
+        let mut queue = Queue::with_limits(kind, &[(QueueOptions::RATE, "1/3600")]);
+        queue.send_to(0, "g", "m1");
+        let first = queue.receive(0, 1).remove(0);
+        queue.delete(0, first.receipt).unwrap();
+        queue.descriptor = descriptor(QueueId(9), kind);
+        queue.put(0, |source| {
+            source.redrive = Some(Redrive {
+                target: QUEUE,
+                max_receive_count: 1,
+                source: "orders".to_owned(),
+            });
+        });
+        queue.send_to(0, "g", "m2");
+        queue.receive_with(0, 1, Some(0), None);
+
+        assert!(queue.receive(SECOND, 1).is_empty());
+
+        assert_eq!(queue.effects.dead_letters.len(), 1);
+        assert!(!queue.effects.receivable.contains(&QUEUE));
+        assert!(queue.effects.deadline_changed.contains(&QUEUE));
+    }
 }
 
 #[test]
