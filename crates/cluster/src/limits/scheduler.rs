@@ -41,6 +41,10 @@ const SLOTS_PER_THREAD: u64 = 12 * SLOT;
 /// A tenant within its share may occupy this many slots even if the window is full.
 const QUIET_SLOTS: u64 = 4 * SLOT;
 
+/// How far a tenant may be ahead of its share, as a cost, and still overtake a busy tenant. A tenant is always ahead just after
+/// it has run alone, and would otherwise wait until a burst of another tenant has spent its credit.
+const QUIET_LEAD: u64 = 32;
+
 /// The unused share that a tenant keeps, as a cost. It covers the time between a response and the next request.
 const CREDIT_MAX: u64 = 64;
 
@@ -96,7 +100,7 @@ pub struct Scheduler<W> {
     window_min: u64,
     window: u64,
     used_slots: u64,
-    /// The latest virtual time at which a request started.
+    /// The latest virtual time at which a request started in its turn, without overtaking.
     now: u128,
     flows: BTreeMap<TenantId, Flow<W>>,
     /// By virtual time.
@@ -229,14 +233,30 @@ impl<W> Scheduler<W> {
             return None;
         }
         flow.time = flow.time.max(self.now - flow.time_of(CREDIT_MAX));
+        if !flow.may_start(work) {
+            return None;
+        }
         let slots = flow.slots(work);
-        let is_quiet = flow.time <= self.now && flow.used_slots + slots <= QUIET_SLOTS;
-        let has_room = if is_quiet {
-            self.used_slots + slots <= 2 * self.window
-        } else {
-            self.ready.is_empty() && self.used_slots + slots <= self.window
-        };
-        (has_room && flow.may_start(work)).then(|| self.start(tenant, work))
+        if self.ready.is_empty() && self.used_slots + slots <= self.window {
+            return Some(self.start_in_turn(tenant, work));
+        }
+        self.may_overtake(tenant, slots)
+            .then(|| self.start(tenant, work))
+    }
+
+    /// Whether a tenant is quiet, and may use so many more slots although the window is full.
+    ///
+    /// Overtaking leaves `now` unchanged, so a tenant can spend its lead only once.
+    fn may_overtake(&self, tenant: TenantId, slots: u64) -> bool {
+        let flow = &self.flows[&tenant];
+        let is_next_busy = self
+            .ready
+            .first()
+            .is_some_and(|(_, next)| self.flows[next].used_slots > QUIET_SLOTS);
+        let lead = if is_next_busy { QUIET_LEAD } else { 0 };
+        flow.time <= self.now + flow.time_of(lead)
+            && flow.used_slots + slots <= QUIET_SLOTS
+            && self.used_slots + slots <= 2 * self.window
     }
 
     /// Adds a request that [`Self::try_start`] has just declined. Returns a ticket for [`Self::cancel`].
@@ -271,7 +291,7 @@ impl<W> Scheduler<W> {
             return None;
         }
         let (_, (work, waiter)) = self.update(tenant, |flow| flow.waiting.pop_first())??;
-        Some((waiter, self.start(tenant, work)))
+        Some((waiter, self.start_in_turn(tenant, work)))
     }
 
     /// Frees the slots of a request.
@@ -301,24 +321,27 @@ impl<W> Scheduler<W> {
         });
     }
 
+    fn start_in_turn(&mut self, tenant: TenantId, work: Work) -> Grant {
+        self.now = self.now.max(self.flows[&tenant].time);
+        self.start(tenant, work)
+    }
+
     fn start(&mut self, tenant: TenantId, work: Work) -> Grant {
         let started = self.update(tenant, |flow| {
-            let (time, cost, slots) = (flow.time, flow.expected_cost(work), flow.slots(work));
+            let (cost, slots) = (flow.expected_cost(work), flow.slots(work));
             // A response is charged when its size is known.
             flow.time += flow.time_of(if work == Work::Receive { 1 } else { cost });
             flow.used_slots += slots;
             flow.is_writing_metadata |= work == Work::MetadataWrite;
-            let grant = Grant {
+            Grant {
                 tenant,
                 work,
                 cost,
                 is_wide: flow.entitlement.is_wide && work != Work::MetadataWrite,
                 slots,
-            };
-            (time, grant)
+            }
         });
-        let (time, grant) = started.expect("a tenant with a request has a flow");
-        self.now = self.now.max(time);
+        let grant = started.expect("a tenant with a request has a flow");
         self.used_slots += grant.slots;
         grant
     }

@@ -1,6 +1,6 @@
 use std::collections::VecDeque;
 
-use super::{BYTES_PER_COST, Entitlement, Grant, SWEEP_MIN, Scheduler, TenantId, Work};
+use super::{BYTES_PER_COST, CREDIT_MAX, Entitlement, Grant, SWEEP_MIN, Scheduler, TenantId, Work};
 
 const SMALL: Work = Work::Other { bytes: 0 };
 const LARGE: Work = Work::Other { bytes: 1 << 20 };
@@ -104,6 +104,39 @@ fn a_small_request_of_a_quiet_tenant_does_not_wait() {
         server.submit(tenant(1), 1, flood, 500);
         let enqueued = server.submit(tenant(2), 1, SMALL, 1);
         assert!(enqueued.is_empty(), "{flood:?}");
+    }
+}
+
+#[test]
+fn a_quiet_tenant_does_not_wait_when_a_burst_follows_its_last_request() {
+    for burst in [SMALL, Work::Other { bytes: 250_000 }] {
+        let mut server = Server::new();
+        for _ in 0..100 {
+            server.submit(tenant(2), 1, SMALL, 1);
+            server.complete();
+        }
+
+        server.submit(tenant(1), 1, burst, 100);
+
+        let enqueued = server.submit(tenant(2), 1, SMALL, 4);
+        assert!(enqueued.is_empty(), "{burst:?}");
+    }
+}
+
+#[test]
+fn quiet_tenants_overtake_a_tenant_without_slots_only_with_their_credit() {
+    const QUIET_TENANTS: usize = 40;
+    let mut server = Server::new();
+    for number in 1..=QUIET_TENANTS {
+        server.submit(tenant(number), 1, SMALL, 1);
+    }
+    server.submit(tenant(0), 1, LARGE, 1);
+
+    let mut completed_earlier = 0;
+    while let (quiet, SMALL) = server.complete() {
+        completed_earlier += 1;
+        assert!(completed_earlier <= QUIET_TENANTS * (CREDIT_MAX as usize + 1));
+        server.submit(quiet, 1, SMALL, 1);
     }
 }
 
