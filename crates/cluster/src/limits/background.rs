@@ -53,6 +53,9 @@ const INITIAL_PREFETCH_SHARE: f64 = 4.0;
 /// The longest pause before a copy: about the CPU time that the largest copy takes on all replicas.
 const COPY_PAUSE_MAX: Duration = Duration::from_millis(20);
 
+/// While fewer jobs wait, they are a burst that soon ends, and larger shares for them would add no throughput.
+const BURST_JOBS_MAX: usize = 16;
+
 /// How long the metadata leader names a delayed tenant: a little longer than the time between two reports of a node.
 pub const DELAY_LIFETIME: Duration = Duration::from_millis(600);
 
@@ -150,6 +153,11 @@ impl Share {
 /// The parts of a slot that each unit of a job's cost occupies.
 fn slot_parts_at(share: f64) -> u64 {
     (SLOT as f64 / share) as u64
+}
+
+/// The part of a job's cost for which the job occupies no slots.
+fn uncovered_cost(bytes: usize) -> u64 {
+    ((bytes / BYTES_PER_COST) as u64).saturating_sub(REQUEST_SLOTS_MAX)
 }
 
 impl Background {
@@ -283,6 +291,24 @@ impl Background {
         self.turn_at(share, tenant, weight, bytes).await
     }
 
+    /// Like [`Self::turn`], for a [spaced copy](Self::spaces_copy). A short burst of such copies runs at the smallest share.
+    ///
+    /// A wait in such a burst does not grow the share, because the burst cannot show that a larger share is harmless.
+    pub async fn spaced_turn(&self, tenant: TenantId, weight: u32, bytes: usize) -> Turn {
+        self.needs_activity.notify_one();
+        let (waiting, _) = self.queue.waits();
+        if waiting >= BURST_JOBS_MAX {
+            return self.turn(tenant, weight, bytes).await;
+        }
+        let turn = Turn::default();
+        let work = Work::Job {
+            bytes,
+            slot_parts: SLOT,
+        };
+        turn.wait(&self.queue, tenant, weight, work).await;
+        turn
+    }
+
     async fn turn_at(
         &self,
         share: Option<f64>,
@@ -301,16 +327,19 @@ impl Background {
         turn
     }
 
-    /// How long the copy of a message has to pause in its turn, so that a burst of large copies leaves gaps for a steady tenant.
+    /// Whether the copy of a message is so large that a burst of such copies has to leave gaps for a steady tenant.
+    pub fn spaces_copy(&self, tenant: TenantId, bytes: usize) -> bool {
+        uncovered_cost(bytes) > 0 && self.state().steady.has_other_than(tenant, Instant::now())
+    }
+
+    /// How long a spaced copy has to pause in its turn.
     ///
     /// The pause is a millisecond per unit of cost that the turn's slots do not cover. A copy pauses only if further jobs
     /// of its tenant wait, and no job of another tenant does.
     pub fn pause_of_copy(&self, tenant: TenantId, bytes: usize) -> Option<Duration> {
-        let uncovered_cost = ((bytes / BYTES_PER_COST) as u64).saturating_sub(REQUEST_SLOTS_MAX);
-        let pauses = uncovered_cost > 0
-            && self.queue.is_only_waiting_tenant(tenant)
-            && self.state().steady.has_other_than(tenant, Instant::now());
-        pauses.then(|| Duration::from_millis(uncovered_cost).min(COPY_PAUSE_MAX))
+        self.queue
+            .is_only_waiting_tenant(tenant)
+            .then(|| Duration::from_millis(uncovered_cost(bytes)).min(COPY_PAUSE_MAX))
     }
 
     /// Charges a tenant for copies of messages, and returns how long their publish has to wait. A failure charges nothing.

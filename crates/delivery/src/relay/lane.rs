@@ -175,13 +175,16 @@ impl Lane<'_> {
         let (catalogue, owner) = (self.node.catalogue(), queue.tenant);
         let bytes = batch.iter().map(|(item, _)| weight(item)).sum();
         let owner_weight = catalogue.limits_of(owner).weight();
-        let turn = self
-            .node
-            .background()
-            .turn(owner, owner_weight, bytes)
-            .await;
+        let background = self.node.background();
+        let turn = if self.is_spaced(&queue, to, &batch) {
+            background.spaced_turn(owner, owner_weight, bytes).await
+        } else {
+            background.turn(owner, owner_weight, bytes).await
+        };
         if turn.is_taken() {
-            if let Some(pause) = self.pause_before(&queue, to, &batch) {
+            if self.is_spaced(&queue, to, &batch)
+                && let Some(pause) = background.pause_of_copy(owner, bytes)
+            {
                 tokio::time::sleep(pause).await;
             }
             // During the wait, items may have been discarded and the share may have shrunk.
@@ -193,25 +196,22 @@ impl Lane<'_> {
             return Ok(());
         }
         turn.run(pin!(self.attempt(to, batch, on_sent))).await?;
-        self.node.background().note_progress(owner);
+        background.note_progress(owner);
         Ok(())
     }
 
-    /// The pause before a batch with a large copy. An outbox with a backlog has none, or it could fall behind its publishes.
-    /// Another tenant's copy has none either, because the pause would take place in the turn of the queue's owner.
-    fn pause_before(
-        self,
-        queue: &QueueRecord,
-        to: Destination,
-        batch: &[(Item, u64)],
-    ) -> Option<Duration> {
-        let (largest, _) = batch.iter().max_by_key(|(item, _)| weight(item))?;
-        let pause = self
-            .node
-            .background()
-            .pause_of_copy(queue.tenant, weight(largest))?;
-        let source = self.node.catalogue().get(largest.topic)?;
-        (source.tenant == queue.tenant && !self.has_backlog(to, batch)).then_some(pause)
+    /// Whether a batch has a large copy, and leaves a gap for a steady tenant. An outbox with a backlog leaves none, or it could
+    /// fall behind its publishes. Another tenant's copy leaves none either, because the gap would be in the turn of the queue's owner.
+    fn is_spaced(self, queue: &QueueRecord, to: Destination, batch: &[(Item, u64)]) -> bool {
+        let Some((largest, _)) = batch.iter().max_by_key(|(item, _)| weight(item)) else {
+            return false;
+        };
+        let background = self.node.background();
+        if !background.spaces_copy(queue.tenant, weight(largest)) {
+            return false;
+        }
+        let source = self.node.catalogue().get(largest.topic);
+        source.is_some_and(|source| source.tenant == queue.tenant) && !self.has_backlog(to, batch)
     }
 
     async fn attempt(

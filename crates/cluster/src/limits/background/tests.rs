@@ -69,11 +69,12 @@ async fn only_a_burst_of_large_copies_beside_a_steady_tenant_has_pauses() {
     let _turn = background.turn(NOISY, 1, LARGE).await;
     let mut next = Box::pin(background.turn(NOISY, 1, LARGE));
     assert!(next.as_mut().now_or_never().is_none());
-    assert_eq!(background.pause_of_copy(NOISY, LARGE), None);
+    assert!(!background.spaces_copy(NOISY, LARGE));
 
     background.note_steady(QUIET, Instant::now());
+    assert!(background.spaces_copy(NOISY, LARGE));
+    assert!(!background.spaces_copy(NOISY, 128 << 10));
     assert_eq!(background.pause_of_copy(NOISY, LARGE), Some(COPY_PAUSE_MAX));
-    assert_eq!(background.pause_of_copy(NOISY, 128 << 10), None);
 
     let mut other = Box::pin(background.turn(QUIET, 1, LARGE));
     assert!(other.as_mut().now_or_never().is_none());
@@ -81,6 +82,48 @@ async fn only_a_burst_of_large_copies_beside_a_steady_tenant_has_pauses() {
 
     drop((next, other));
     assert_eq!(background.pause_of_copy(NOISY, LARGE), None);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_grown_share_runs_large_copies_together_only_beyond_a_short_burst() {
+    const LARGE: usize = 250_000;
+    let background = Background::default();
+    for _ in 0..200 {
+        background.inform([NOISY, QUIET]);
+        background.note_steady(QUIET, Instant::now());
+        background.note_limited(NOISY);
+        sleep(Duration::from_millis(100)).await;
+    }
+    assert!(background.share(NOISY) > Some(4.0));
+    let started = Instant::now();
+    let copy_time = Duration::from_millis(10);
+
+    let ended_after = join_all((0..=BURST_JOBS_MAX + 4).map(|_| async {
+        let _turn = background.spaced_turn(NOISY, 1, LARGE).await;
+        sleep(copy_time).await;
+        started.elapsed()
+    }))
+    .await;
+
+    let (burst, rest) = ended_after.split_at(BURST_JOBS_MAX + 1);
+    assert!(burst.windows(2).all(|pair| pair[1] >= pair[0] + copy_time));
+    assert!(rest[3] <= burst[BURST_JOBS_MAX] + copy_time, "{rest:?}");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn short_bursts_of_large_copies_do_not_grow_a_share() {
+    let background = Background::default();
+    for _ in 0..50 {
+        background.inform([NOISY, QUIET]);
+        background.note_steady(QUIET, Instant::now());
+        join_all((0..10).map(|_| async {
+            let _turn = background.spaced_turn(NOISY, 1, 250_000).await;
+            sleep(Duration::from_millis(10)).await;
+        }))
+        .await;
+    }
+
+    assert_eq!(background.share(NOISY), Some(1.0));
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
