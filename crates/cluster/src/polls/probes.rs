@@ -22,8 +22,8 @@ use super::wait_list::WaitList;
 use crate::limits::log_limit::LogLimit;
 use crate::router::{CallError, Request, Router};
 
-/// The time after which all probes of a queue return to their batches.
-const ROUND: Duration = Duration::from_mins(1);
+/// The time after which all probes of a queue return to their batches. It is below the time that a batch may wait.
+const ROUND: Duration = Duration::from_secs(100);
 
 /// How long a probe with its own request waits at the leader.
 const PROBE_WAIT: Duration = Duration::from_secs(20);
@@ -83,6 +83,7 @@ async fn probe_or_count(context: ProbeContext<'_>, list: &WaitList) {
                 () = share_exceeded(&reservation) => {}
                 () = probe_in_rounds(context, list) => {}
             }
+            list.note_ended_probe();
         } else {
             // Boxed, because it would enlarge the future of every list.
             Box::pin(offer_counts(context.router, list)).await;
@@ -123,6 +124,7 @@ async fn probe_partitions(context: ProbeContext<'_>, list: &WaitList) {
     let mut batches = FuturesUnordered::new();
     let mut probes = FuturesUnordered::new();
     let own_probe = move |index: usize, reported: Option<Receivable>| {
+        list.note_ended_probe();
         let probe = Probe {
             router,
             log_limit: context.log_limit,
@@ -140,6 +142,9 @@ async fn probe_partitions(context: ProbeContext<'_>, list: &WaitList) {
             Some(node) => by_leader.entry(node).or_default().push(index),
             None => probes.push(own_probe(index, None)),
         }
+    }
+    if probes.is_empty() {
+        list.note_idle_probes();
     }
     for (node, indexes) in by_leader {
         batches.push(Box::pin(Batch { node, indexes }.send(router, list)));

@@ -25,6 +25,9 @@ const IDLE_AFTER: Duration = Duration::from_secs(2);
 /// How long a list and its probes outlast the last poll, so that they serve the consumer's next poll.
 const UNUSED_AFTER: Duration = Duration::from_secs(2);
 
+/// The time in which a probe ends if its partition has a message, or if its leader is silent or has lost its majority.
+const PROBE_REPORT_TIME: Duration = Duration::from_secs(6);
+
 /// The waiting polls of one queue with one set of partitions.
 pub struct WaitList {
     pub(super) tenant: TenantId,
@@ -53,6 +56,8 @@ struct State {
     delivered_at: Option<Instant>,
     /// The latest time at which the leaders had no message.
     empty_at: Option<Instant>,
+    /// Since when a probe has waited at every partition, without any of them ending.
+    probes_idle_since: Option<Instant>,
 }
 
 /// The end of a poll's wait, and a unique number.
@@ -123,6 +128,7 @@ impl WaitList {
                 used_at: Instant::now(),
                 delivered_at: None,
                 empty_at: None,
+                probes_idle_since: None,
             }),
             poll_arrived: Notify::new(),
             closed: Notify::new(),
@@ -167,10 +173,10 @@ impl WaitList {
         Some(self.permit(claim))
     }
 
-    /// Whether polls wait, and none has received a message lately.
+    /// Whether polls or their probes wait, and no poll has received a message lately.
     pub fn is_idle(&self) -> bool {
         let state = self.state.lock();
-        !state.polls.is_empty()
+        (!state.polls.is_empty() || state.is_still_empty())
             && state
                 .delivered_at
                 .is_none_or(|at| at.elapsed() > IDLE_AFTER)
@@ -178,13 +184,26 @@ impl WaitList {
 
     /// Whether the leaders had no message at some time after `start`.
     pub fn was_empty_after(&self, start: Instant) -> bool {
-        self.state.lock().empty_at.is_some_and(|at| at > start)
+        let state = self.state.lock();
+        state.empty_at.is_some_and(|at| at > start)
+            || (state.is_still_empty() && start.elapsed() > PROBE_REPORT_TIME)
     }
 
     /// Records that the leaders had no message.
     pub fn note_empty(&self, at: Instant) {
         let mut state = self.state.lock();
         state.empty_at = state.empty_at.max(Some(at));
+    }
+
+    /// Records that a probe waits at every partition.
+    pub(super) fn note_idle_probes(&self) {
+        let mut state = self.state.lock();
+        state.probes_idle_since.get_or_insert_with(Instant::now);
+    }
+
+    /// Records that a probe has ended, or could not be sent.
+    pub(super) fn note_ended_probe(&self) {
+        self.state.lock().probes_idle_since = None;
     }
 
     pub(super) fn note_use(&self) {
@@ -312,6 +331,14 @@ impl WaitList {
 }
 
 impl State {
+    /// Whether the leaders had no message at a check, and no probe has ended since.
+    ///
+    /// Idle probes alone show nothing, because they may not have reached a leader.
+    fn is_still_empty(&self) -> bool {
+        self.probes_idle_since
+            .is_some_and(|since| self.empty_at > Some(since))
+    }
+
     fn add_poll(&mut self, key: PollKey, poll: Poll) {
         if let Some(consumer) = &poll.consumer {
             *self.consumers.entry(consumer.clone()).or_default() += 1;

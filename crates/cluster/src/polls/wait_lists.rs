@@ -85,6 +85,9 @@ impl WaitLists {
             .flatten()
             .filter(|list| list.partitions.len() > 1);
         state.unprobed = spread.cloned().collect();
+        for list in &state.unprobed {
+            list.note_ended_probe();
+        }
     }
 
     async fn run_probes(&self, router: &Router) {

@@ -158,6 +158,38 @@ async fn no_poll_of_an_isolated_router_reports_an_empty_queue() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn polls_beside_idle_probes_expire_without_a_request() {
+    let fixture = Fixture::with_spread(2).await;
+    assert_eq!(fixture.poll(1).await, 0);
+    let before = fixture.forwarded();
+
+    for _ in 0..3 {
+        assert_eq!(fixture.poll(1).await, 0);
+    }
+
+    assert_eq!(fixture.forwarded(), before);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn idle_probes_do_not_hide_that_a_router_is_isolated() {
+    for wait_seconds in [1, 7, 20] {
+        let fixture = Fixture::with_spread(2).await;
+        assert_eq!(fixture.poll(1).await, 0);
+        for node in &fixture.nodes {
+            fixture.wires.between(ROUTER, node.id(), LinkState::Drops);
+        }
+
+        // The isolation outlasts a round of probes.
+        let healed_at = Instant::now() + 120 * SECOND;
+        while Instant::now() < healed_at {
+            let request = waiting(wait_seconds);
+            let result = fixture.router.receive(&fixture.queue, request).await;
+            assert!(result.is_err(), "{result:?} after {wait_seconds} s");
+        }
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn deleting_a_queue_ends_all_its_polls() {
     for width in [1, 2] {
         let fixture = Fixture::with_spread(width).await;
@@ -291,7 +323,7 @@ async fn renewed_probes_report_messages() {
     // The messages arrive before and after the end of the first round of probes.
     for number in 0..8 {
         let poll = spawn_long_poll(&node, &wide);
-        sleep(10 * SECOND).await;
+        sleep(15 * SECOND).await;
         send(&node, &wide, vec![message(number)]).await;
         let sent_at = Instant::now();
         let received = poll.await.unwrap().unwrap();

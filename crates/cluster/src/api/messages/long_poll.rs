@@ -1,6 +1,6 @@
 //! A receive that waits in this process until it has a permit for a partition; see `polls`.
 //!
-//! A poll returns empty only if a leader has reported an empty queue since the poll began.
+//! A poll returns empty only if the queue was empty at some time during the poll, as its leaders or idle probes have shown.
 //! Calls to partitions are boxed, so that the future of a waiting poll is small.
 
 use std::time::Duration;

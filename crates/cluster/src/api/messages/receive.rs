@@ -59,7 +59,7 @@ impl Node {
         self.receive_at_most(queue, request, bytes_max).await
     }
 
-    /// Whether long polls of a queue wait in this process, and none has received a message lately.
+    /// Whether this process is waiting for messages of a queue, and no long poll has received one lately.
     pub fn has_idle_polls(&self, tenant: TenantId, queue: &Descriptor) -> bool {
         self.wait_lists().of(tenant, queue).is_idle()
     }
