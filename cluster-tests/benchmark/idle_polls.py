@@ -6,7 +6,7 @@ import ssl
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager, suppress
 from threading import Event
 
 from background import POLL_SECONDS
@@ -14,13 +14,19 @@ from conditions import Production
 from signed import Tenant
 
 # The polls that end within this time are renewed together, which saves wake-ups.
-RENEWAL_PAUSE_SECONDS = 0.02
+RENEWAL_PAUSE_SECONDS = 0.05
 # Well within the time for which a signature is valid.
 SIGNATURE_REUSE_SECONDS = 120
+# A poll that lasts so much longer than its wait counts as failed.
+RESPONSE_DELAY_MAX_SECONDS = 5
+EVENTS = select.EPOLLIN | select.EPOLLRDHUP
 
 
 class IdlePolls:
-    """Renews each poll with a request that is signed in advance, and reads only the status of its response."""
+    """Renews each poll with a request that is signed in advance.
+
+    Only the first response of a connection is read at once. The others stay in the socket until the run ends.
+    """
 
     def __init__(self, stack: ExitStack, tenant: Tenant, queues: list[str]) -> None:
         self.stack = stack
@@ -29,6 +35,9 @@ class IdlePolls:
         self.readable = stack.enter_context(select.epoll())
         # By file descriptor: the socket, and the queue that it polls.
         self.sockets: dict[int, tuple[socket.socket, str]] = {}
+        # By file descriptor: the unread responses of each connection whose first response was read.
+        self.unread: dict[int, int] = {}
+        self.renewed_at: dict[int, float] = {}
         self.failures = 0
         self.cpu_seconds = 0.0
         self.sign_renewals()
@@ -48,28 +57,43 @@ class IdlePolls:
             client.sendall(self.request(queue, 1 + number % POLL_SECONDS))
             client.settimeout(0)
             self.sockets[client.fileno()] = (client, queue)
-            self.readable.register(client, select.EPOLLIN)
+            self.readable.register(client, EVENTS)
             self.renew_ended()
 
     def renew_ended(self) -> None:
-        for descriptor, _ in self.readable.poll(0):
-            if not self.renew(*self.sockets[descriptor]):
+        for descriptor, events in self.readable.poll(0):
+            try:
+                if events != select.EPOLLIN:
+                    raise ConnectionError("the server closed the connection")
+                self.renew(descriptor)
+            except OSError:
                 self.failures += 1
                 self.readable.unregister(descriptor)
+                self.unread.pop(descriptor, None)
 
-    def renew(self, client: socket.socket, queue: str) -> bool:
-        """Returns whether the connection is still open."""
-        try:
-            response = client.recv(4096)
-            if response.startswith(b"HTTP/"):
-                self.failures += not response.startswith(b"HTTP/1.1 200")
-                client.sendall(self.renewals[queue])
-        except ssl.SSLWantReadError:
+    def renew(self, descriptor: int) -> None:
+        client, queue = self.sockets[descriptor]
+        if descriptor in self.unread:
+            self.unread[descriptor] += 1
+        elif self.read_responses(client):
+            self.unread[descriptor] = 0
+            # From now on, each response causes one event.
+            self.readable.modify(descriptor, EVENTS | select.EPOLLET)
+        else:
             # The server sent a session ticket.
-            return True
-        except OSError:
-            return False
-        return bool(response)
+            return
+        client.send(self.renewals[queue])
+        self.renewed_at[descriptor] = time.monotonic()
+
+    def read_responses(self, client: socket.socket) -> int:
+        """Counts the errors among the responses that have arrived, and returns the number of all."""
+        received = b""
+        with suppress(ssl.SSLWantReadError, BlockingIOError):
+            while data := client.recv(4096):
+                received += data
+        responses = received.count(b"HTTP/1.1 ")
+        self.failures += responses - received.count(b"HTTP/1.1 200")
+        return responses
 
     def run(self, stop: Event) -> None:
         while not stop.wait(RENEWAL_PAUSE_SECONDS):
@@ -77,6 +101,11 @@ class IdlePolls:
                 self.sign_renewals()
             self.renew_ended()
             self.cpu_seconds = time.thread_time()
+        overdue_before = time.monotonic() - POLL_SECONDS - RESPONSE_DELAY_MAX_SECONDS
+        self.failures += sum(renewed_at < overdue_before for renewed_at in self.renewed_at.values())
+        for descriptor, expected in self.unread.items():
+            client, _ = self.sockets[descriptor]
+            self.failures += self.read_responses(client) < expected
 
 
 @contextmanager
