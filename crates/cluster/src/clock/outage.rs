@@ -47,27 +47,45 @@ impl Outage {
         times.get(times.len().checked_sub(1)? / 2).copied()
     }
 
-    /// A note from before an accepted step would show that step as an outage, so the last entry takes its place.
+    /// A note from before the time of day moved would show that move as an outage, so the last entry takes its place.
     fn replace_if_outdated(&self, note: DatedTime) -> DatedTime {
         let applied = self.logged.applied;
-        if note.time_ms <= applied.time_ms && has_jumped(note, applied) {
+        let offsets = offset_of(note).zip(offset_of(applied));
+        let has_moved_ahead = offsets.is_some_and(|(noted_ms, applied_ms)| noted_ms < applied_ms);
+        if note.time_ms <= applied.time_ms && (has_moved_ahead || has_jumped(note, applied)) {
             applied
         } else {
             note
         }
     }
 
-    fn length_ms(&self, note: DatedTime) -> u64 {
-        let ahead_ms = self
-            .wall_ms
+    /// How far the wall clocks are ahead of a note's time of day.
+    fn ahead_ms(&self, note: DatedTime) -> i64 {
+        self.wall_ms
             .cast_signed()
-            .saturating_sub_unsigned(note.day_ms);
-        shortest_outage_ms(ahead_ms, self.logged.held.ahead_ms)
+            .saturating_sub_unsigned(note.day_ms)
+    }
+
+    fn length_ms(&self, note: DatedTime) -> u64 {
+        shortest_outage_ms(self.ahead_ms(note), self.logged.held.ahead_ms)
+    }
+
+    /// Whether the wall clocks were corrected since the log recorded a held outage. The time since a note then includes
+    /// that earlier outage, by which the timers from the hold must not age.
+    fn includes_held_outage(&self, note: DatedTime) -> bool {
+        let held = self.logged.held;
+        let ahead_ms_max = self.ahead_ms(note).saturating_add_unsigned(STEP_MS_MAX);
+        let is_corrected = if held.ahead_ms < 0 {
+            ahead_ms_max >= 0
+        } else {
+            ahead_ms_max < held.ahead_ms
+        };
+        held.has_outage && is_corrected
     }
 
     fn advance(&self, note: DatedTime) -> DatedTime {
         let length_ms = self.length_ms(note);
-        if self.is_held && length_ms > SHORT_OUTAGE_MS_MAX {
+        if self.is_held && (length_ms > SHORT_OUTAGE_MS_MAX || self.includes_held_outage(note)) {
             return note;
         }
         let counted_ms = length_ms.min(SHORT_OUTAGE_MS_MAX);

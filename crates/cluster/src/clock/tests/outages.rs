@@ -109,6 +109,35 @@ fn notes_from_before_an_accepted_step_show_no_outage() {
 }
 
 #[test]
+fn notes_from_before_a_small_correction_show_no_outage() {
+    let (_, clock) = clock_at(YEAR_MS);
+    for node in [2, 3] {
+        clock.heard_follower(node, restarted(YEAR_MS, 60_000, YEAR_MS - 15_000));
+    }
+    clock.lead(stopped());
+    assert_eq!((clock.dated_time(), clock.doubt()), (STOP, None));
+}
+
+#[test]
+fn a_held_outage_does_not_count_after_a_restart_with_corrected_clocks() {
+    let wall_ms = YEAR_MS + 5 * MINUTE_MS;
+    for error_hours in [9, -9] {
+        let (_, clock) = clock_at(wall_ms);
+        let held = HeldTime {
+            ahead_ms: error_hours * HOUR_MS.cast_signed(),
+            step_ms: 0,
+            has_outage: true,
+        };
+        clock.lead(LoggedTime { held, ..stopped() });
+        let resumed = DatedTime {
+            day_ms: wall_ms,
+            ..STOP
+        };
+        assert_eq!((clock.dated_time(), clock.doubt()), (resumed, None));
+    }
+}
+
+#[test]
 fn a_replica_that_stopped_long_before_the_group_shows_no_long_outage() {
     let wall_ms = YEAR_MS + HOUR_MS + MINUTE_MS;
     let (_, clock) = clock_at(wall_ms);
