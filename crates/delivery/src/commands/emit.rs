@@ -7,6 +7,7 @@ use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::is_skipped;
 use hikyaku_queue::{Emission, Emit, EmitError, Failure, Operation, PartitionId, Reply};
 
+use super::pairing::pair_targets;
 use super::topics::PublishError;
 use crate::Delivery;
 use crate::relay::shared::TopicCounts;
@@ -24,7 +25,7 @@ impl Delivery {
         &self,
         source: &QueueRecord,
         partition: PartitionId,
-        (emit, mut bodies): (Emit, Vec<Bytes>),
+        (mut emit, mut bodies): (Emit, Vec<Bytes>),
         awaits_delivery: bool,
     ) -> Result<Vec<Result<(), EmitError>>, PublishError> {
         if source.is_restoring() {
@@ -36,6 +37,9 @@ impl Delivery {
             .seal_messages(source, &mut [], &mut bodies)
             .await;
         sealed.map_err(CallError::from)?;
+        let routes = emit.events.iter_mut().flat_map(|event| &mut event.routes);
+        let targets = routes.flat_map(|route| &mut route.target);
+        pair_targets(&self.node, source, partition, targets);
         let request = Request {
             bodies,
             ..self.node.request(source, partition, Operation::Emit(emit))

@@ -17,6 +17,7 @@ use hikyaku_queue::{
     SubscriptionStatus, Target,
 };
 
+use super::pairing::pair_targets;
 use crate::Delivery;
 use crate::relay::shared::TopicCounts;
 
@@ -122,6 +123,10 @@ impl Delivery {
             .keys()
             .seal_messages(topic, &mut publish.messages, &mut bodies);
         sealed.await.map_err(CallError::from)?;
+        let subscribers = publish.subscribers.iter_mut();
+        let routes = subscribers.flat_map(|subscriber| &mut subscriber.routes);
+        let targets = routes.flat_map(|route| &mut route.target);
+        pair_targets(&self.node, topic, partition, targets);
         let request = Request {
             bodies,
             ..self
