@@ -371,6 +371,24 @@ pub struct Survey {
     /// the ids of their backups
     #[prost(string, repeated, tag = "60")]
     pub unfinished_restores: ::prost::alloc::vec::Vec<::prost::alloc::string::String>,
+    #[prost(message, repeated, tag = "61")]
+    pub limited_queues: ::prost::alloc::vec::Vec<LimitedQueue>,
+}
+/// A queue, topic or bus whose only partition is overloaded by it.
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct LimitedQueue {
+    #[prost(string, tag = "1")]
+    pub tenant: ::prost::alloc::string::String,
+    /// queue, topic or bus
+    #[prost(string, tag = "2")]
+    pub kind: ::prost::alloc::string::String,
+    #[prost(string, tag = "3")]
+    pub name: ::prost::alloc::string::String,
+    #[prost(uint32, tag = "4")]
+    pub partition: u32,
+    /// for people
+    #[prost(string, tag = "5")]
+    pub remedy: ::prost::alloc::string::String,
 }
 /// A fault that a node or router detected in itself.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
@@ -418,6 +436,9 @@ pub struct Node {
     /// version and commit of the binary; empty: unknown
     #[prost(string, tag = "21")]
     pub release: ::prost::alloc::string::String,
+    /// of its CPU limit, over about ten seconds; absent: unknown
+    #[prost(uint32, optional, tag = "22")]
+    pub cpu_percent: ::core::option::Option<u32>,
 }
 /// A replica that is missing entries which other replicas had applied one second earlier.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

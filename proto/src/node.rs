@@ -726,6 +726,9 @@ pub struct StoredBytesRequest {
     /// if set, only this tenant, listed and paged by queue; releases before 0.10.0 ignore it
     #[prost(string, tag = "70")]
     pub tenant: ::prost::alloc::string::String,
+    /// whether the sums of all tenants may be up to half a second old
+    #[prost(bool, tag = "71")]
+    pub accepts_recent: bool,
 }
 /// What is stored in the partitions that the node leads.
 #[derive(Clone, PartialEq, ::prost::Message)]
@@ -963,6 +966,9 @@ pub struct WatchRequest {
     /// whether an operator accepts a step of the wall clocks that the node's leaders hold
     #[prost(bool, tag = "8")]
     pub accept_time: bool,
+    /// whether it is asked for the node's load
+    #[prost(bool, tag = "9")]
+    pub load: bool,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct WatchResponse {
@@ -997,6 +1003,55 @@ pub struct WatchResponse {
     /// with `applied`: this node's, and those recently reported to it
     #[prost(message, repeated, tag = "51")]
     pub keys: ::prost::alloc::vec::Vec<KeyReport>,
+    /// if asked for; absent before 0.27.0
+    #[prost(message, optional, tag = "52")]
+    pub load: ::core::option::Option<NodeLoad>,
+}
+/// How busy a node has been in about the last ten seconds.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct NodeLoad {
+    /// absent: unknown
+    #[prost(message, optional, tag = "1")]
+    pub cpu: ::core::option::Option<CpuUse>,
+    /// all that the node leads
+    #[prost(message, repeated, tag = "2")]
+    pub partitions: ::prost::alloc::vec::Vec<PartitionLoad>,
+}
+/// The CPU time of a process, in thousandths of a core.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct CpuUse {
+    #[prost(uint64, tag = "1")]
+    pub used_millicores: u64,
+    /// its quota, or its CPUs
+    #[prost(uint64, tag = "2")]
+    pub limit_millicores: u64,
+}
+/// The load of a partition. Work is in the units of crates/cluster/src/load/work.rs.
+#[derive(Clone, PartialEq, ::prost::Message)]
+pub struct PartitionLoad {
+    #[prost(uint32, tag = "1")]
+    pub partition: u32,
+    #[prost(uint64, tag = "2")]
+    pub work_per_second: u64,
+    /// the mean of the work that was proposed and not yet applied
+    #[prost(uint64, tag = "3")]
+    pub work_in_flight: u64,
+    /// those with the most work, and the active ones with a very large backlog
+    #[prost(message, repeated, tag = "4")]
+    pub queues: ::prost::alloc::vec::Vec<QueueLoad>,
+}
+/// The load of a queue, topic or bus in one partition.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct QueueLoad {
+    #[prost(uint64, tag = "1")]
+    pub queue: u64,
+    #[prost(uint64, tag = "2")]
+    pub work_per_second: u64,
+    #[prost(uint64, tag = "3")]
+    pub visible_messages: u64,
+    /// whether the partition keeps counts of its deliveries, or of copies that were skipped for it
+    #[prost(bool, tag = "4")]
+    pub has_statistics: bool,
 }
 /// The wrapping keys of a node or router.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

@@ -471,6 +471,7 @@ impl<'a> Run<'a> {
             );
         }
         println!("{FIRED}ReplicasCompared {}", self.compared);
+        println!("{FIRED}SpreadChanges {}", self.site.spread_changes.count());
         if let Some(polls) = &self.site.router_polls {
             println!("{FIRED}CancelledReceivesChecked {}", polls.checked());
         }

@@ -8,7 +8,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
-use hikyaku_cluster::{ApplyObserver, CatalogueCopy, Clock, IssuerClient, MemoryCopy, Node};
+use hikyaku_cluster::{
+    ApplyObserver, CatalogueCopy, Clock, IssuerClient, MemoryCopy, Node, Processor,
+};
 use hikyaku_delivery::ports::Ports;
 use hikyaku_gateway::Gateway;
 use hikyaku_metadata::{Command, FormatLevel, JoinNodeError, NodeState, SetNodeState};
@@ -25,7 +27,7 @@ use turmoil::net::TcpListener;
 
 use super::ports::{ClientListener, MachineClocks, NodeClock, SimulatedNet};
 use super::site::{Site, host};
-use super::{admin_port, rare_paths};
+use super::{admin_port, rare_paths, spread_changes};
 
 /// Between two looks whether a node is to leave.
 const LOOK: Duration = Duration::from_millis(500);
@@ -119,7 +121,7 @@ impl Machine {
     }
 
     pub fn is_router(&self) -> bool {
-        self.number == self.site.topology.router()
+        self.number >= self.site.topology.router()
     }
 
     /// The disk of the present process.
@@ -276,6 +278,7 @@ impl Machine {
         () = self.dismiss(&node) => {}
         () = self.finalize(&node) => {}
         () = self.site.tenants.run(&node) => {}
+        () = Box::pin(spread_changes::run(&node, &self.site.spread_changes, &self.site.tenants)) => {}
         () = Box::pin(self.site.backlog.run(&node)) => {}
         () = self.site.operator.serve(&gateway) => {}
         () = Box::pin(self.poll_on_router(&node)) => {}
@@ -402,6 +405,10 @@ impl Platform for Machine {
 
     fn resources(&self, _: &Config, _: Arc<Gateway>, _: Option<Log>) -> Box<dyn Resources> {
         Box::new(NoResources)
+    }
+
+    fn processor(&self) -> Option<Arc<dyn Processor>> {
+        None
     }
 
     fn observer(&self) -> Option<Arc<dyn ApplyObserver>> {

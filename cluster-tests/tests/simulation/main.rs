@@ -56,6 +56,7 @@ mod router_polls;
 mod runner;
 mod scenarios;
 mod site;
+mod spread_changes;
 mod status;
 mod tenants;
 mod topics;
@@ -216,6 +217,8 @@ const CASES: &[Case] = cases! {
         scenarios::disk_space::two_queues_share_the_new_backlog;
     "long::scenario_a_snapshot_is_declined_while_the_disk_is_full" =>
         scenarios::disk_space::a_disk_has_no_free_byte;
+    "long::scenario_thirty_nodes_and_ten_routers_send_little_while_idle" =>
+        scenarios::large_cluster::idle_traffic;
     "long::scenario_a_node_catches_up_on_slow_links" =>
         slowness::catch_up_on_slow_links;
     "long::scenario_a_node_and_a_router_join_with_state_beyond_the_message_limit" =>

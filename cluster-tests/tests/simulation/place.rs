@@ -449,7 +449,7 @@ impl Place {
     /// Looks for processes that ended, or that a disk has ended.
     pub fn watch(&mut self, sim: &mut Sim<'_>, faults: &mut Faults) {
         let now = self.now(sim);
-        for server in HOSTS.into_iter().take(self.machines.len()) {
+        for server in HOSTS.iter().copied().take(self.machines.len()) {
             let machine = Arc::clone(&self.machines[server]);
             let aborted = machine.disk().aborted();
             let ended = machine.take_end();

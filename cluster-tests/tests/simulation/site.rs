@@ -2,7 +2,7 @@
 
 use std::net::Ipv4Addr;
 use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, LazyLock, OnceLock};
 use std::time::Duration;
 
 use hikyaku_cluster_tests::applied_entries::AppliedEntries;
@@ -20,16 +20,18 @@ use super::links::Links;
 use super::operator::Operator;
 use super::queues::PORT;
 use super::router_polls::RouterPolls;
+use super::spread_changes::SpreadChanges;
 use super::tenants::Tenants;
 
 /// Of the scenarios. Runs with random faults draw their number.
 pub const PARTITIONS: u32 = 3;
 const PEER_PORT: u16 = 9325;
 
-/// The hosts of machines 1 to 7.
-pub const HOSTS: [&str; 7] = [
-    "node-1", "node-2", "node-3", "node-4", "node-5", "node-6", "node-7",
-];
+/// The hosts of machines 1 to 41.
+pub static HOSTS: LazyLock<Vec<&str>> = LazyLock::new(|| {
+    let names = (1..=41).map(|number| &*format!("node-{number}").leak());
+    names.collect()
+});
 
 /// A limit on messages between nodes that simulated state and catalogues can exceed.
 pub const SMALL_MESSAGE_BYTES: usize = 64 << 10;
@@ -72,6 +74,7 @@ pub struct Site {
     /// Set if a run with random faults has a router.
     pub router_polls: Option<RouterPolls>,
     pub operator: Operator,
+    pub spread_changes: SpreadChanges,
     /// What replicas have applied.
     pub applied: AppliedEntries,
     /// The node that is to leave the cluster.
@@ -117,7 +120,7 @@ impl Topology {
         self.founders + 1
     }
 
-    /// The machine without a volume.
+    /// The first machine without a volume.
     pub fn router(self) -> u64 {
         self.founders + 2
     }
@@ -140,6 +143,7 @@ impl Site {
             backlog: Backlog::default(),
             router_polls: None,
             operator: Operator::new(),
+            spread_changes: SpreadChanges::default(),
             applied: AppliedEntries::default(),
             leaver: OnceLock::new(),
             finalize_at: None,
@@ -151,7 +155,7 @@ impl Site {
     /// The configuration of a machine's node.
     pub fn config_of(&self, number: u64) -> Config {
         let mut config = self.config.clone();
-        config.roles.storage = number != self.topology.router();
+        config.roles.storage = number < self.topology.router();
         if config.roles.storage {
             config.cluster.peer_listen = Some((Ipv4Addr::UNSPECIFIED, PEER_PORT).into());
             config.cluster.advertise = Some(peer_address(number));

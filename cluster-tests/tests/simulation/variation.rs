@@ -16,6 +16,9 @@ use super::site::{Site, Topology};
 /// When the operator begins to finalize: within the faults.
 const FINALIZE_MS: std::ops::Range<u64> = 3_000..16_000;
 
+/// The share of the runs in which queues, topics and buses keep changing their partitions.
+const SPREAD_CHANGES_SHARE: f64 = 0.7;
+
 /// One of the values. One that is repeated is more likely.
 pub fn one_of<T: Copy, const N: usize>(rng: &mut StdRng, values: [T; N]) -> T {
     *values.choose(rng).expect("there are values")
@@ -43,6 +46,7 @@ pub fn site(seed: u64, topology: Topology) -> Site {
         site.finalize_at = (level < FormatLevel::LATEST)
             .then(|| Duration::from_millis(rng.random_range(FINALIZE_MS)));
     }
+    site.spread_changes.is_enabled = rng.random_bool(SPREAD_CHANGES_SHARE);
     let config = &site.config;
     println!("settings {:?}", config.cluster);
     println!("settings {:?}", config.limits);

@@ -3,7 +3,7 @@
 import { TRAFFIC_CHARTS, activityPanel } from "./activity.js";
 import { readProcesses } from "./api.js";
 import { onStatus, verdict } from "./cluster_status.js";
-import { element, setChildren, setText } from "./dom.js";
+import { element, setChildren, setText, withCode } from "./dom.js";
 import { age, count, counted, latency, size } from "./format.js";
 import { poll } from "./polling.js";
 import { isStale, resourceMeters, uptime } from "./resources.js";
@@ -38,6 +38,11 @@ function replicationText({ nodes, replication }) {
 export function clusterView({ options }) {
   const headline = element("p", { class: "headline", role: "status" }, "Loading cluster status…");
   const problems = problemList();
+  const bottlenecks = element("ul", {
+    class: "bottlenecks",
+    "aria-label": "Bottlenecks",
+    hidden: true,
+  });
   const facts = element("p", { class: "totals" });
   const nodes = element("div", { class: "nodes" });
   const activity = activityPanel(
@@ -69,6 +74,13 @@ export function clusterView({ options }) {
     headline.className = `headline ${state}`;
     setText(headline, text);
     problems.show(cluster.troubles);
+    // During an upgrade, the response can come from a release without this field.
+    const limits = cluster.bottlenecks ?? [];
+    bottlenecks.hidden = limits.length === 0;
+    setChildren(
+      bottlenecks,
+      limits.map((text) => element("li", {}, ...withCode(text))),
+    );
     const parts = [
       `${count(cluster.led)} of ${counted(cluster.groups, "Raft group")} have a ${answer.isPreview ? "known " : ""}leader`,
       replicationText(cluster),
@@ -93,6 +105,7 @@ export function clusterView({ options }) {
       element("header", { class: "view-head" }, element("h1", {}, "Cluster"), facts),
       headline,
       problems.element,
+      bottlenecks,
       nodes,
       legend(),
       activity.element,

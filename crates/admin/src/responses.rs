@@ -1,6 +1,6 @@
 //! Converts the cluster's types to messages of the gRPC service.
 
-use hikyaku_cluster::{ClusterStatus, Condition, Finalization, RecoveredGroup};
+use hikyaku_cluster::{ClusterStatus, Condition, Finalization, LimitedQueue, RecoveredGroup};
 use hikyaku_metadata::{
     AccessKeyRecord, AccessKeyState, FormatLevel, GroupKey, NodeRecord, NodeState, Replicas, Role,
     TenantId, TenantRecord, TenantState,
@@ -17,6 +17,7 @@ pub fn survey(answered_by: u64, survey: &ClusterStatus) -> wire::Survey {
         replication: survey.cluster.replication.into(),
         current: survey.current,
         unfinished_restores: survey.unfinished_restores.clone(),
+        limited_queues: survey.limited_queues.iter().map(limited_queue).collect(),
         conditions: survey.conditions.iter().map(condition).collect(),
         encrypts: (survey.current || survey.encrypts).then_some(survey.encrypts),
         format: survey.current.then_some(wire::FormatStatus {
@@ -43,6 +44,10 @@ fn node(survey: &ClusterStatus, record: &NodeRecord) -> wire::Node {
         replicas: count(survey.replicas_on(record.node)),
         leads: count(survey.leads(record.node)),
         lags: lags.map(lag).collect(),
+        cpu_percent: survey
+            .cpu_shares
+            .get(&record.node)
+            .map(|share| (share * 100.0).round().min(100.0) as u32),
         space: survey.space.get(&record.node).map(|it| wire::DiskSpace {
             free_bytes: it.free_bytes,
             refuses_sends: it.refuses_sends(),
@@ -52,6 +57,16 @@ fn node(survey: &ClusterStatus, record: &NodeRecord) -> wire::Node {
             .get(&record.node)
             .cloned()
             .unwrap_or_default(),
+    }
+}
+
+fn limited_queue(limited: &LimitedQueue) -> wire::LimitedQueue {
+    wire::LimitedQueue {
+        tenant: limited.tenant.to_string(),
+        kind: limited.kind.to_owned(),
+        name: limited.name.clone(),
+        partition: limited.partition.0,
+        remedy: limited.remedy.to_owned(),
     }
 }
 

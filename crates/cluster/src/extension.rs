@@ -34,7 +34,7 @@ pub use crate::partition::{DELIVERED_MAX, SENT_AT_BYTES, Wakeups, copy_factor, s
 pub use crate::ports::SampleCollector;
 pub use crate::router::Request;
 pub use crate::router::queue_numbers::QueueSet;
-pub use crate::router::stored_bytes::{Reservation, StoredBytes};
+pub use crate::router::stored_bytes::{Freshness, Reservation, StoredBytes};
 
 /// How long [`Node::confirm_leader`] waits. Longer than an election.
 const BARRIER_LIMIT: Duration = Duration::from_secs(10);

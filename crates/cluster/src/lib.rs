@@ -29,6 +29,7 @@ mod ids;
 mod issuers;
 mod jobs;
 mod limits;
+mod load;
 mod metadata;
 mod node;
 mod partition;
@@ -83,6 +84,7 @@ pub use limits::refusals::{Refusals, Shortage};
 pub use limits::rejections::LimitRejections;
 pub use limits::scheduler::{BYTES_PER_COST, Work};
 pub use limits::tenants::rates::{LimitExceeded, RequestClass, TenantLoad};
+pub use load::LimitedQueue;
 pub use metadata::catalogue::Catalogue;
 pub use metadata::catalogue_store::{CatalogueCopy, CopyUpdate, MemoryCopy, Pairs};
 pub use metadata::control_plane::{ControlPlane, ControlUnavailable};
@@ -94,7 +96,9 @@ pub use partition::{
     LargestGroups, PartitionHandle, PartitionLimits, PeekedMessage, StorageCharge,
     UnreadableMessage,
 };
-pub use ports::{ApplyObserver, Clock, Entropy, PeerWallClock, SystemClock, SystemEntropy};
+pub use ports::{
+    ApplyObserver, Clock, Entropy, PeerWallClock, Processor, SystemClock, SystemEntropy,
+};
 pub use receive_guard::ReceiveGuard;
 pub use recovery::report::{RecordName, Rollback};
 pub use recovery::{RecoveredGroup, RecoveryError, RecoveryOrder};

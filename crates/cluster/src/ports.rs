@@ -55,6 +55,15 @@ impl WallClock for PeerWallClock {
     }
 }
 
+/// The CPUs of this process.
+pub trait Processor: Send + Sync + 'static {
+    /// The CPU time that the process has used since its start.
+    fn time_used(&self) -> Duration;
+
+    /// How many cores the process may use. A quota can make it a fraction.
+    fn cores(&self) -> f64;
+}
+
 /// The source of randomness, for ids and random choices.
 pub trait Entropy: Send + Sync + 'static {
     /// Fills `bytes` with unpredictable bytes.

@@ -83,7 +83,7 @@ impl Delivery {
         }
         let (router, catalogue) = (self.node.router(), self.node.catalogue());
         stored
-            .refresh(|| router.stored_bytes_everywhere(catalogue))
+            .refresh(|freshness| router.stored_bytes_everywhere(freshness, catalogue))
             .await;
     }
 

@@ -76,6 +76,7 @@ pub use command::queue::pause_queue::{PAUSED_GROUPS_MAX, PauseQueue, PauseQueueE
 pub use command::queue::purge_queue::{PurgeQueue, PurgeQueueError};
 pub use command::queue::replace_policy::{ReplacePolicy, ReplacePolicyError};
 pub use command::queue::replace_replay::ReplaceReplay;
+pub use command::queue::respread::Respread;
 pub use command::queue::set_attributes::{SetAttributes, SetAttributesError};
 pub use command::queue::tag_queue::{TagQueue, TagQueueError};
 pub use command::queue::untag_queue::{UntagQueue, UntagQueueError};
@@ -153,6 +154,7 @@ pub use record::key_ring::{
     Activation, DATA_KEYS_MAX, DataKeyRecord, KeyRing, WrappedKey, Wrapper,
 };
 pub use record::limits::{DEFAULT_WEIGHT, LIMIT_MAX, Limit, Limits, UNLIMITED};
+pub use record::mobility::Mobility;
 pub use record::move_task::{
     MOVE_TASK_LIFE_MS, MOVE_TASKS_LISTED, MOVE_TASKS_MAX, MoveFailure, MoveProgress, MoveStatus,
     MoveTask,

@@ -64,7 +64,7 @@ pub enum Reply {
     SettingsChanged(Result<(), ChangeSettingsError>),
     /// To `PartitionEmptied`.
     PartitionEmptied,
-    /// To `WidenSpread`.
+    /// To `WidenSpread` and `Respread`.
     SpreadWidened,
     /// To `JoinNode`.
     NodeJoined(Result<Joined, JoinNodeError>),

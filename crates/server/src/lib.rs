@@ -5,6 +5,7 @@
 
 #![cfg_attr(not(test), warn(clippy::disallowed_methods))]
 
+mod cgroups;
 mod checks;
 pub mod config;
 mod credentials;
@@ -17,6 +18,7 @@ mod memory_limit;
 mod open_files;
 mod platform;
 mod process_resources;
+mod processor;
 pub mod run;
 mod saved_series;
 mod secret_memory;

@@ -1,7 +1,9 @@
 //! Finds the memory that this process may use: the lowest limit of its cgroup and that cgroup's ancestors (v1 or v2),
 //! or the physical memory if that is less. Also finds whether it may use swap.
 
-use std::path::{Path, PathBuf};
+use std::path::Path;
+
+use crate::cgroups::{own_cgroups, read_text};
 
 /// The limit in bytes; `None` if the kernel's files cannot be read.
 pub(crate) fn detect() -> Option<u64> {
@@ -13,24 +15,11 @@ pub(crate) fn may_swap() -> bool {
     is_swap_allowed(&read_text)
 }
 
-fn read_text(path: &Path) -> Option<String> {
-    // The name of an unrelated mount need not be UTF-8.
-    let bytes = std::fs::read(path).ok()?;
-    Some(String::from_utf8_lossy(&bytes).into_owned())
-}
-
 fn is_swap_allowed(read: &dyn Fn(&Path) -> Option<String>) -> bool {
     let text = |path: &Path| read(path).unwrap_or_default();
-    let memberships = text(Path::new("/proc/self/cgroup"));
-    let mounts = text(Path::new("/proc/self/mountinfo"));
-    for mount in mounts.lines().filter_map(CgroupMount::parse) {
-        let Some(own) = mount.own_cgroup(&memberships) else {
-            continue;
-        };
-        for cgroup in own.ancestors() {
-            if text(&mount.point.join(cgroup).join("memory.swap.max")).trim() == "0" {
-                return false;
-            }
+    for cgroup in own_cgroups("memory", read) {
+        if text(&cgroup.join("memory.swap.max")).trim() == "0" {
+            return false;
         }
     }
     field(&text(Path::new("/proc/meminfo")), "SwapTotal:").is_some_and(|kib| kib > 0)
@@ -38,22 +27,15 @@ fn is_swap_allowed(read: &dyn Fn(&Path) -> Option<String>) -> bool {
 
 fn lowest_limit(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
     let text = |path: &Path| read(path).unwrap_or_default();
-    let memberships = text(Path::new("/proc/self/cgroup"));
-    let mounts = text(Path::new("/proc/self/mountinfo"));
     let physical_kib = field(&text(Path::new("/proc/meminfo")), "MemTotal:");
     let mut limits = vec![physical_kib.map(|kib| kib.saturating_mul(1 << 10))];
-    for mount in mounts.lines().filter_map(CgroupMount::parse) {
-        let Some(own) = mount.own_cgroup(&memberships) else {
-            continue;
-        };
-        for cgroup in own.ancestors() {
-            let file = |name| text(&mount.point.join(cgroup).join(name));
-            // No limit is written as `max`. Above `memory.high` the kernel stalls the process.
-            let names = ["memory.max", "memory.high", "memory.limit_in_bytes"];
-            limits.extend(names.map(|name| file(name).trim().parse().ok()));
-            // In v1 this covers ancestors that a container cannot see.
-            limits.push(field(&file("memory.stat"), "hierarchical_memory_limit"));
-        }
+    for cgroup in own_cgroups("memory", read) {
+        let file = |name| text(&cgroup.join(name));
+        // No limit is written as `max`. Above `memory.high` the kernel stalls the process.
+        let names = ["memory.max", "memory.high", "memory.limit_in_bytes"];
+        limits.extend(names.map(|name| file(name).trim().parse().ok()));
+        // In v1 this covers ancestors that a container cannot see.
+        limits.push(field(&file("memory.stat"), "hierarchical_memory_limit"));
     }
     limits.into_iter().flatten().min()
 }
@@ -62,44 +44,6 @@ fn lowest_limit(read: &dyn Fn(&Path) -> Option<String>) -> Option<u64> {
 pub(crate) fn field(text: &str, name: &str) -> Option<u64> {
     let rest = text.lines().find_map(|line| line.strip_prefix(name))?;
     rest.split_whitespace().next()?.parse().ok()
-}
-
-/// A mounted cgroup hierarchy that can limit memory.
-struct CgroupMount {
-    /// The cgroup that is mounted. In a container it is not the top of the hierarchy.
-    root: PathBuf,
-    point: PathBuf,
-    /// As `/proc/self/cgroup` names it: `memory` in v1, empty in v2.
-    controller: &'static str,
-}
-
-impl CgroupMount {
-    /// Parses a line of `/proc/self/mountinfo`; `None` for other mounts.
-    fn parse(line: &str) -> Option<Self> {
-        let (mount, file_system) = line.split_once(" - ")?;
-        let mut words = file_system.split([' ', ',']);
-        let controller = match words.next()? {
-            "cgroup2" => "",
-            "cgroup" if words.any(|option| option == "memory") => "memory",
-            _ => return None,
-        };
-        let unescape = |path: &str| path.replace("\\040", " ").replace("\\134", "\\").into();
-        let mut paths = mount.split(' ').skip(3).map(unescape);
-        Some(Self {
-            root: paths.next()?,
-            point: paths.next()?,
-            controller,
-        })
-    }
-
-    /// The cgroup of this process, relative to the mount point.
-    fn own_cgroup<'m>(&self, memberships: &'m str) -> Option<&'m Path> {
-        memberships.lines().find_map(|line| {
-            let (controllers, path) = line.split_once(':')?.1.split_once(':')?;
-            controllers.split(',').find(|it| *it == self.controller)?;
-            Path::new(path).strip_prefix(&self.root).ok()
-        })
-    }
 }
 
 #[cfg(test)]

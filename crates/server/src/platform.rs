@@ -7,7 +7,8 @@ use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{
-    ApplyObserver, CatalogueCopy, Clock, Entropy, IssuerClient, SystemClock, SystemEntropy,
+    ApplyObserver, CatalogueCopy, Clock, Entropy, IssuerClient, Processor, SystemClock,
+    SystemEntropy,
 };
 use hikyaku_delivery::ports::Ports;
 use hikyaku_gateway::{Gateway, ResetRequests, TcpPort, listen_tcp};
@@ -104,6 +105,11 @@ pub trait Platform: Send + Sync + 'static {
     /// The file that keeps a storage node's time series between a graceful shutdown and the next start.
     fn series_file(&self, config: &Config) -> Option<PathBuf> {
         Some(config.data_dir.join("time-series.json"))
+    }
+
+    /// The CPUs of the process, by whose use the cluster places queues.
+    fn processor(&self) -> Option<Arc<dyn Processor>> {
+        Some(Arc::new(crate::processor::SystemProcessor::detect()))
     }
 
     /// Measures the process for the console. A router has no log.

@@ -4,20 +4,22 @@ use std::fs;
 use std::sync::Arc;
 use std::time::Instant;
 
+use hikyaku_cluster::Processor;
 use hikyaku_gateway::Gateway;
 use hikyaku_records::Resources;
 use hikyaku_storage::{Log, LogStats};
 use rustix::process::{Resource, getrlimit};
-use rustix::time::{ClockId, clock_gettime};
 
 use crate::config::Config;
 use crate::memory_limit;
+use crate::processor::SystemProcessor;
 
 struct ProcessResources {
     gateway: Arc<Gateway>,
     log: Option<Log>,
     host: String,
-    limits: [(&'static str, Option<u64>); 4],
+    limits: [(&'static str, Option<u64>); 3],
+    processor: SystemProcessor,
     last: Counters,
 }
 
@@ -29,15 +31,15 @@ struct Counters {
 }
 
 pub(crate) fn of(config: &Config, gateway: Arc<Gateway>, log: Option<Log>) -> Box<dyn Resources> {
-    let cores = std::thread::available_parallelism().ok();
     let host = fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let processor = SystemProcessor::detect();
     Box::new(ProcessResources {
-        last: Counters::read(log.as_ref()),
+        last: Counters::read(&processor, log.as_ref()),
+        processor,
         gateway,
         log,
         host: host.trim().to_owned(),
         limits: [
-            ("cpu_cores_max", cores.map(|cores| cores.get() as u64)),
             ("resident_bytes_max", memory_limit::detect()),
             ("connections_max", Some(config.limits.connections as u64)),
             ("descriptors_max", getrlimit(Resource::Nofile).current),
@@ -51,7 +53,7 @@ impl Resources for ProcessResources {
     }
 
     fn measure(&mut self) -> Vec<(&'static str, Option<f64>)> {
-        let now = Counters::read(self.log.as_ref());
+        let now = Counters::read(&self.processor, self.log.as_ref());
         let last = std::mem::replace(&mut self.last, now);
         let cores = (now.cpu_seconds - last.cpu_seconds) / (now.at - last.at).as_secs_f64();
         let flushed = now
@@ -62,6 +64,7 @@ impl Resources for ProcessResources {
             .map(|(now, last)| (now.flush_us - last.flush_us) / (now.batches - last.batches));
         let averages = [
             ("cpu_cores", Some(cores)),
+            ("cpu_cores_max", Some(self.processor.cores())),
             ("flush_ms", flush_us.map(|us| us as f64 / 1_000.0)),
         ];
         let counts = [
@@ -78,11 +81,10 @@ impl Resources for ProcessResources {
 }
 
 impl Counters {
-    fn read(log: Option<&Log>) -> Self {
-        let cpu = clock_gettime(ClockId::ProcessCPUTime);
+    fn read(processor: &SystemProcessor, log: Option<&Log>) -> Self {
         Self {
             at: Instant::now(),
-            cpu_seconds: cpu.tv_sec as f64 + cpu.tv_nsec as f64 / 1e9,
+            cpu_seconds: processor.time_used().as_secs_f64(),
             log: log.map(Log::stats),
         }
     }

@@ -232,6 +232,7 @@ async fn run_node(
         replicas: storage.map(|storage| Arc::clone(&storage.raft)),
         clock,
         entropy: Arc::new(SystemEntropy),
+        processor: platform.processor(),
         catalogue: storage.map_or_else(
             || Arc::new(MemoryCopy::default()) as _,
             |storage| Arc::clone(&storage.catalogue),

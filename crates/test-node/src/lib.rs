@@ -11,7 +11,7 @@ use std::time::Duration;
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{
     CatalogueCopy, Clock, MemoryCopy, Node, NodeParts, NodeSettings, PartitionLimits,
-    PeerWallClock, StartError, TimeNotes, WrappingKeys,
+    PeerWallClock, Processor, StartError, TimeNotes, WrappingKeys,
 };
 use hikyaku_delivery::policies::PolicyCache;
 use hikyaku_delivery::{Delivery, TopicConfig};
@@ -44,6 +44,7 @@ pub struct NodeBuilder {
     raft: RaftConfig,
     pub log: LogConfig,
     pub clock: Arc<dyn Clock>,
+    pub processor: Option<Arc<dyn Processor>>,
     pub catalogue: Arc<dyn CatalogueCopy>,
     pub time_notes: Option<Arc<dyn TimeNotes>>,
     pub wrapping: WrappingKeys,
@@ -88,6 +89,7 @@ impl NodeBuilder {
             raft: RaftConfig::default(),
             log: LogConfig::small(),
             clock: PausedClock::start(),
+            processor: None,
             catalogue: Arc::new(MemoryCopy::default()),
             time_notes: None,
             wrapping: WrappingKeys::default(),
@@ -168,6 +170,7 @@ impl NodeBuilder {
             replicas,
             clock: self.clock,
             entropy: Arc::new(seeded::fill_bytes),
+            processor: self.processor,
             catalogue: self.catalogue,
             time_notes: self.time_notes,
             wrapping: self.wrapping,

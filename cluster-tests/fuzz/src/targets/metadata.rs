@@ -12,9 +12,9 @@ use hikyaku_metadata::{
     CreateTenant, DeleteQueue, DescriptorDelivered, Envelope, Found, GroupKey, JoinNode, Metadata,
     MoveProgress, MoveTaskBlocked, MoveTaskReported, NodeRecord, NodeState, PartitionEmptied,
     PurgeQueue, QueueRecord, ReplacePolicy, ReplicaDamaged, ReplicaId, ReplicaPromoted,
-    ReplicaRemoved, Replicas, Reply, SealedSecret, SetAttributes, SetNodeState, SetReplication,
-    SetTenantState, StartMove, StartMoveTask, SubscriptionRecord, TagQueue, TenantId, TenantRecord,
-    TenantState, UntagQueue, WidenSpread, decode_entry, encode_entry,
+    ReplicaRemoved, Replicas, Reply, Respread, SealedSecret, SetAttributes, SetNodeState,
+    SetReplication, SetTenantState, StartMove, StartMoveTask, SubscriptionRecord, TagQueue,
+    TenantId, TenantRecord, TenantState, UntagQueue, WidenSpread, decode_entry, encode_entry,
 };
 use hikyaku_queue::{MoveObstacle, MoveTaskId, PartitionId, QueueId, RequestId};
 
@@ -463,6 +463,11 @@ fn envelopes() -> Vec<Envelope> {
             partition: PartitionId(1),
         }),
         Command::WidenSpread(WidenSpread { queue, version: 3 }),
+        Command::Respread(Respread {
+            queue,
+            version: 4,
+            spread: vec![PartitionId(1), PartitionId(0)],
+        }),
         Command::JoinNode(join(10)),
         Command::SetNodeState(SetNodeState {
             node: 7,

@@ -224,6 +224,23 @@ pub fn seeds() -> Vec<Vec<u8>> {
                 replicas: Bytes::from_static(b"replicas"),
             }],
         }),
+        load: Some(node::NodeLoad {
+            cpu: Some(node::CpuUse {
+                used_millicores: 700,
+                limit_millicores: 2_000,
+            }),
+            partitions: vec![node::PartitionLoad {
+                partition: 1,
+                work_per_second: 9_000,
+                work_in_flight: 40,
+                queues: vec![node::QueueLoad {
+                    queue: 5,
+                    work_per_second: 8_000,
+                    visible_messages: 3,
+                    has_statistics: true,
+                }],
+            }],
+        }),
         known_formats: 2,
         formats: 1,
         old_copies: Vec::new(),

@@ -17,6 +17,7 @@ mod fanouts;
 pub mod flow_control;
 mod histories;
 pub mod hung_disks;
+pub mod large_cluster;
 pub mod large_state;
 pub mod life_cycle;
 pub mod limits;

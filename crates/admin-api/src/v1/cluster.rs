@@ -12,6 +12,9 @@ pub struct Cluster {
     pub healthy: bool,
     /// Its problems, each with its remedy. The wording may change.
     pub problems: Vec<String>,
+    /// The queues, topics and buses that one partition limits, each with its remedy. The wording may change.
+    #[serde(default)]
+    pub bottlenecks: Vec<String>,
     /// How many more nodes may fail while every queue stays available.
     pub fault_tolerance: u64,
     /// The replication factor.
@@ -47,4 +50,6 @@ pub struct ClusterNode {
     pub leaders: u32,
     /// The free space on its disk.
     pub free_bytes: Option<u64>,
+    /// How much of its CPU limit it has used in about the last ten seconds.
+    pub cpu_percent: Option<u32>,
 }

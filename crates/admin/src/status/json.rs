@@ -1,11 +1,13 @@
 //! The cluster, its nodes and partitions as JSON.
 
+use std::collections::BTreeMap;
+
 use hikyaku_proto::admin as wire;
 use serde::Serialize;
 use utoipa::ToSchema;
 
 use super::problems::{is_member, may_fail, moving};
-use super::{conditions, names};
+use super::{bottlenecks, conditions, names};
 
 /// The cluster in short, and its problems.
 #[derive(Serialize, ToSchema)]
@@ -24,6 +26,9 @@ pub struct ClusterSummary {
     may_fail: usize,
     unfinished_restores: Vec<String>,
     troubles: Vec<String>,
+    bottlenecks: Vec<String>,
+    /// By node id.
+    cpu_percent: BTreeMap<String, u32>,
     conditions: Vec<Condition>,
 }
 
@@ -44,6 +49,8 @@ pub fn cluster(survey: &wire::Survey, problems: &[String]) -> ClusterSummary {
         remedy: conditions::remedy(condition),
     });
     let led = survey.groups.iter().filter(|group| group.leader.is_some());
+    let nodes = survey.nodes.iter();
+    let cpu_percent = nodes.filter_map(|node| Some((names::id(node.node), node.cpu_percent?)));
     ClusterSummary {
         cluster: names::cluster_id(&survey.cluster_id),
         answered_by: names::id(survey.answered_by),
@@ -59,6 +66,8 @@ pub fn cluster(survey: &wire::Survey, problems: &[String]) -> ClusterSummary {
         may_fail: may_fail(survey),
         unfinished_restores: survey.unfinished_restores.clone(),
         troubles: problems.to_vec(),
+        bottlenecks: bottlenecks(survey),
+        cpu_percent: cpu_percent.collect(),
         conditions: conditions.collect(),
     }
 }
@@ -75,6 +84,7 @@ pub struct NodeSummary {
     zone: Option<String>,
     certificate_name: Option<String>,
     storage: bool,
+    cpu_percent: Option<u32>,
 }
 
 /// Summarises a node.
@@ -90,6 +100,7 @@ pub fn node(node: &wire::Node) -> NodeSummary {
         zone: known(&node.zone),
         certificate_name: known(&node.certificate_name),
         storage: node.storage,
+        cpu_percent: node.cpu_percent,
     }
 }
 

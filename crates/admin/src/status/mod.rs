@@ -2,9 +2,11 @@
 //! console.
 
 mod conditions;
+mod headroom;
 pub mod json;
 pub mod names;
 mod problems;
 
+pub use headroom::bottlenecks;
 pub(crate) use problems::groups_without_quorum;
 pub use problems::{is_member, may_fail, moving, problems};

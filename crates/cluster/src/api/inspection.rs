@@ -11,6 +11,7 @@ use crate::node::Node;
 use crate::partition::{LargestGroups, PeekedMessage, PeekedMessages};
 use crate::router::CallError;
 use crate::router::queue_numbers::{AllQueueNumbers, QueueSet};
+use crate::router::stored_bytes::Freshness;
 
 /// How far an operator has looked through a queue: for each partition that may have more messages, the place of the
 /// last one that was seen, or `None` before the first.
@@ -41,7 +42,9 @@ impl Node {
     /// The bytes that each tenant has stored. Tenants without any are missing, and so is what a leader has that does not
     /// answer.
     pub async fn stored_bytes_by_tenant(&self) -> BTreeMap<TenantId, u64> {
-        let leaders = self.router().stored_bytes_everywhere(self.catalogue());
+        let leaders = self
+            .router()
+            .stored_bytes_everywhere(Freshness::Current, self.catalogue());
         let answers = leaders.await.into_values().filter_map(|it| it.bytes);
         let mut sums = BTreeMap::new();
         for (tenant, charge) in answers.flatten() {

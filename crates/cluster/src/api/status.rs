@@ -16,6 +16,7 @@ use hikyaku_proto::node as wire;
 use hikyaku_raft::{DiskSpace, space_from_wire};
 
 use crate::health::{Condition, ConditionKind};
+use crate::load::{ClusterLoad, LimitedQueue, limited_queues};
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
 use crate::node::Node;
@@ -59,6 +60,10 @@ pub struct ClusterStatus {
     pub releases: BTreeMap<u64, String>,
     /// The ids of the backups whose restore is running or was interrupted.
     pub unfinished_restores: Vec<String>,
+    /// The share of its CPU limit that each node uses, for the nodes that answered and know it.
+    pub cpu_shares: BTreeMap<u64, f64>,
+    /// The queues, topics and buses whose only partition limits them.
+    pub limited_queues: Vec<LimitedQueue>,
 }
 
 /// The answer of one node.
@@ -70,6 +75,7 @@ struct NodeAnswer {
     conditions: Vec<wire::Condition>,
     space: Option<DiskSpace>,
     release: String,
+    load: Option<wire::NodeLoad>,
 }
 
 impl NodeAnswer {
@@ -174,7 +180,13 @@ impl Node {
             .filter(|(_, answer)| !answer.release.is_empty());
         let releases = releases.map(|(node, answer)| (*node, answer.release.clone()));
         let releases = releases.collect();
+        let reports = answers
+            .iter()
+            .filter_map(|(node, answer)| Some((*node, answer.load.clone()?)));
+        let load = ClusterLoad::new(reports.collect(), &groups);
         Some(ClusterStatus {
+            cpu_shares: load.cpu_shares(),
+            limited_queues: limited_queues(&load, |queue| self.catalogue().get(queue)),
             current,
             format_level: self.catalogue().formats(),
             encrypts: self.catalogue().activation().is_some(),
@@ -220,7 +232,12 @@ impl Node {
     }
 
     async fn ask(&self, node: u64, limit: Duration) -> Option<NodeAnswer> {
-        let answer = self.dissemination().progress_of(node, limit).await?;
+        let request = wire::WatchRequest {
+            progress: true,
+            load: true,
+            ..wire::WatchRequest::default()
+        };
+        let answer = self.dissemination().query(node, request, limit).await?;
         let led = answer.led.iter();
         let applied = answer.applied.iter();
         let old_copies = answer.old_copies.iter();
@@ -235,6 +252,7 @@ impl Node {
             conditions: answer.conditions,
             space: space_from_wire(answer.space),
             release: answer.release,
+            load: answer.load,
         })
     }
 }
@@ -327,6 +345,7 @@ mod tests {
             conditions: Vec::new(),
             space: None,
             release: String::new(),
+            load: None,
         };
         assert!(!answer.is_stale(1, missing, Role::Voter));
         answer.conditions.push(wire::Condition {

@@ -26,7 +26,10 @@ impl Node {
     ) -> Vec<Result<(), TooManyBytes>> {
         let stored = self.stored_bytes();
         stored
-            .refresh(|| self.router().stored_bytes_everywhere(self.catalogue()))
+            .refresh(|freshness| {
+                self.router()
+                    .stored_bytes_everywhere(freshness, self.catalogue())
+            })
             .await;
         let messages = messages.into_iter();
         messages

@@ -8,6 +8,7 @@ mod pending_calls;
 pub mod reconciler;
 pub mod redrive;
 pub mod replica_balancer;
+pub mod spread_balancer;
 mod transfer_backoff;
 
 use std::collections::BTreeMap;

@@ -23,6 +23,7 @@ use crate::controller::transfer_backoff::TransferBackoff;
 use crate::health::ConditionKind;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::dissemination::Dissemination;
+use crate::metadata::placement_changes::PlacementChange;
 use crate::state_machines::group_number;
 
 /// How often the placement is checked.
@@ -193,6 +194,7 @@ impl ReplicaBalancer {
                     add,
                     remove,
                 };
+                self.view.placement_changes.count(PlacementChange::Replica);
                 self.execute(Command::StartMove(start)).await;
             }
             Step::Abandon { group, version } => {
@@ -202,6 +204,7 @@ impl ReplicaBalancer {
             }
             Step::TransferLeader { group, to_node } => {
                 if self.transfer(group, to_node).await {
+                    self.view.placement_changes.count(PlacementChange::Leader);
                     transfers.started(group, to_node);
                 }
             }

@@ -17,6 +17,7 @@ use crate::limits::refusals::Refusals;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::held_snapshots::HeldSnapshots;
+use crate::metadata::placement_changes::PlacementChanges;
 use crate::partition::{Expirations, Wakeups};
 use crate::ports::{Clock, CollectorSlot, Entropy};
 use crate::queue_reports::QueueReports;
@@ -65,6 +66,8 @@ pub struct ClusterView {
     pub collector: CollectorSlot,
     /// The snapshots that backups are reading.
     pub snapshots: HeldSnapshots,
+    /// Counts the changes of placement that this node has begun as metadata leader.
+    pub placement_changes: PlacementChanges,
 }
 
 impl ClusterView {

@@ -20,6 +20,7 @@ use tokio::time::Instant;
 use crate::clock::{LogClock, millis};
 use crate::encryption::reports::KeyReports;
 use crate::health::ConditionKind;
+use crate::load::CpuMeter;
 use crate::metadata::catalogue_check::CHECK_INTERVAL;
 use crate::metadata::catalogue_transfer::{Download, is_partial, page};
 use crate::metadata::cluster_view::ClusterView;
@@ -57,6 +58,8 @@ pub struct Dissemination {
     pub heard: Mutex<BTreeMap<u64, LastAnswer>>,
     /// The wrapping keys of the processes that follow this node.
     pub key_reports: KeyReports,
+    /// Measures this process; `None` if its use of the CPUs is unknown.
+    pub cpu: Option<CpuMeter>,
 }
 
 /// What a node's last answer told of the node itself.
@@ -127,6 +130,17 @@ impl Dissemination {
             release: self.release.clone(),
             conditions,
             keys,
+            load: request.load.then(|| self.load()),
+        }
+    }
+
+    fn load(&self) -> wire::NodeLoad {
+        let routes = self.view.router.routes().iter();
+        let replicas = routes.filter_map(|route| route.replica());
+        let led = replicas.filter(|replica| replica.leadership().serving && !replica.is_cut_off());
+        wire::NodeLoad {
+            cpu: self.cpu.as_ref().and_then(CpuMeter::recent_use),
+            partitions: led.map(|replica| replica.load()).collect(),
         }
     }
 
@@ -218,11 +232,20 @@ impl Dissemination {
 
     /// Queries a node, possibly this one, for the groups that it leads and the progress of its replicas.
     pub async fn progress_of(&self, node: u64, limit: Duration) -> Option<wire::WatchResponse> {
-        // Without the number of an earlier change, the response is immediate.
         let request = wire::WatchRequest {
             progress: true,
             ..wire::WatchRequest::default()
         };
+        self.query(node, request, limit).await
+    }
+
+    /// Sends one request to a node, possibly this one. Without a wait, the response is immediate.
+    pub async fn query(
+        &self,
+        node: u64,
+        request: wire::WatchRequest,
+        limit: Duration,
+    ) -> Option<wire::WatchResponse> {
         if node == self.view.node {
             return Some(self.answer(request).await);
         }

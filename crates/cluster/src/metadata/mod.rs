@@ -16,6 +16,7 @@ pub mod held_snapshots;
 pub mod inventory;
 mod lost_history;
 pub mod notifier;
+pub mod placement_changes;
 pub mod queue_id_fence;
 pub mod read_barriers;
 pub mod redaction;

@@ -22,17 +22,18 @@ use hikyaku_metadata::{GroupKey, Metadata, NodeRecord, ReplicaDamaged, ReplicaId
 use hikyaku_queue::{Partition, PartitionId};
 use hikyaku_raft::{Group, GroupSpec, Machine, OpenGroupError, OtherCluster, RaftNode};
 use hikyaku_tasks::Task;
-use tokio::sync::{Mutex, mpsc};
+use tokio::sync::Mutex;
 
 use crate::controller::reconciler::Reconciler;
 use crate::controller::redrive::supervise_redrives;
 use crate::controller::replica_balancer::ReplicaBalancer;
+use crate::controller::spread_balancer::SpreadBalancer;
 use crate::controller::{Controller, NewCluster};
 use crate::formats::raiser::LevelRaiser;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::dissemination::Dissemination;
 use crate::node::settings::{NodeSettings, StartError};
-use crate::partition::{BusyQueue, LeaderTask, LeaderTaskParts};
+use crate::partition::{LeaderTask, LeaderTaskParts};
 use crate::ports::ApplyObserver;
 use crate::router::leader_table::GroupRoute;
 use crate::state_machines::{
@@ -55,8 +56,6 @@ pub struct LocalReplicas {
     pub view: Arc<ClusterView>,
     /// What it tells the other nodes, and hears from them.
     pub dissemination: Arc<Dissemination>,
-    /// Receives the queues that are too busy for their partition.
-    pub busy: mpsc::Sender<BusyQueue>,
     /// Observes what the partitions apply.
     pub observer: Option<Arc<dyn ApplyObserver>>,
     /// The open replicas. A failed one is kept here without tasks.
@@ -446,6 +445,10 @@ impl LocalReplicas {
             dissemination: Arc::clone(&self.dissemination),
             limits: self.settings.placement,
         };
+        let spreads = SpreadBalancer {
+            dissemination: Arc::clone(&self.dissemination),
+            is_enabled: self.settings.grow_spreads,
+        };
         let raiser = LevelRaiser {
             dissemination: Arc::clone(&self.dissemination),
             auto_finalize: self.settings.auto_finalize,
@@ -462,6 +465,7 @@ impl LocalReplicas {
             supervisor.spawn_restarting("redrives", self.view.clone(), supervise_redrives),
             supervisor.spawn_restarting("metadata_leader", controller, Controller::run),
             supervisor.spawn_restarting("replica_balancer", balancer, ReplicaBalancer::run),
+            supervisor.spawn_restarting("spread_scaler", spreads, SpreadBalancer::run),
             supervisor.spawn_restarting("format_level", raiser, LevelRaiser::run),
         ])
     }
@@ -496,7 +500,6 @@ impl LocalReplicas {
             clock: Arc::clone(route.clock()),
             view: Arc::clone(&self.view),
             limits: self.settings.limits,
-            busy: self.busy.clone(),
         };
         let restart = (parts.clone(), Arc::clone(route));
         // The first is started here, so that the handle exists when this returns.

@@ -21,7 +21,6 @@ mod restart_monitor;
 mod settings;
 mod settings_sync;
 mod snapshot_monitor;
-mod spread_scaler;
 mod start;
 mod stop;
 mod unreadable_monitor;
@@ -198,6 +197,11 @@ impl Node {
     /// The requests that this process has sent to nodes, by kind. Those of Raft are not counted.
     pub fn peer_requests(&self) -> [(&'static str, u64); 2] {
         self.view.peers.requests_by_kind()
+    }
+
+    /// The changes of placement that this node has begun as metadata leader, by the label of their kind.
+    pub fn placement_changes(&self) -> [(&'static str, u64); 3] {
+        self.view.placement_changes.by_kind()
     }
 
     /// The machine's clocks.

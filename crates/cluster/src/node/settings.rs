@@ -10,7 +10,7 @@ use crate::encryption::wrapping::WrappingKeys;
 use crate::metadata::catalogue_store::CatalogueCopy;
 use crate::node::log_time_notes::TimeNotes;
 use crate::partition::PartitionLimits;
-use crate::ports::{ApplyObserver, Clock, Entropy};
+use crate::ports::{ApplyObserver, Clock, Entropy, Processor};
 
 /// The identity of a node and how it behaves.
 #[derive(Clone, Debug)]
@@ -52,7 +52,7 @@ pub struct NodeSettings {
     pub request_budget: Duration,
     /// The longest election timeout. For so long after it last heard the metadata leader, the node stays ready.
     pub election_timeout: Duration,
-    /// Whether standard queues get more partitions under load, unless their owner has set the number.
+    /// Whether this node, as metadata leader, widens, moves and narrows queues by their load.
     pub grow_spreads: bool,
     /// Whether this node, as metadata leader, finalizes an upgrade as soon as all members run it.
     pub auto_finalize: bool,
@@ -73,6 +73,8 @@ pub struct NodeParts {
     pub clock: Arc<dyn Clock>,
     /// The source of randomness.
     pub entropy: Arc<dyn Entropy>,
+    /// The CPUs of the process; `None` if their use is unknown.
+    pub processor: Option<Arc<dyn Processor>>,
     /// Where the copy of the catalogue is stored.
     pub catalogue: Arc<dyn CatalogueCopy>,
     /// Where log time is noted for the next start; `None` for a router, which has no volume.

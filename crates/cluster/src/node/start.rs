@@ -6,7 +6,7 @@ use futures_util::future::BoxFuture;
 use hikyaku_queue::PartitionId;
 use hikyaku_raft::{Peers, RaftNode};
 use hikyaku_tasks::{Mutex, Task};
-use tokio::sync::{mpsc, watch};
+use tokio::sync::watch;
 
 use super::Node;
 use super::announcement::announce;
@@ -27,7 +27,6 @@ use super::restart_monitor::monitor_restarts;
 use super::settings::{NodeParts, NodeSettings, StartError};
 use super::settings_sync::SettingsSync;
 use super::snapshot_monitor::monitor_snapshots;
-use super::spread_scaler::{BUSY_QUEUES_WAITING, SpreadScaler};
 use super::unreadable_monitor::monitor_unreadable;
 use super::volume_monitor::monitor_volume;
 use super::zone_monitor::monitor_zones;
@@ -43,12 +42,14 @@ use crate::limits::delays::Delays;
 use crate::limits::memory_budget::MemoryBudget;
 use crate::limits::rejections::LimitRejections;
 use crate::limits::tenants::reports::DemandReports;
+use crate::load::CpuMeter;
 use crate::metadata::catalogue::Catalogue;
 use crate::metadata::catalogue_check::check_catalogue;
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
 use crate::metadata::notifier::ChangeNotifier;
+use crate::metadata::placement_changes::PlacementChanges;
 use crate::partition::Wakeups;
 use crate::polls::WaitLists;
 use crate::ports::ApplyObserver;
@@ -151,6 +152,7 @@ impl Node {
             wakeups: Wakeups::new(settings.partitions),
             turn_requests: TurnRequests::default(),
             collector: Default::default(),
+            placement_changes: PlacementChanges::default(),
         });
         let dissemination = Arc::new(Dissemination {
             view: Arc::clone(&view),
@@ -163,6 +165,7 @@ impl Node {
             release: settings.release.clone(),
             heard: Mutex::default(),
             key_reports: Default::default(),
+            cpu: parts.processor.map(CpuMeter::new),
         });
         if settings.accepts_outages {
             view.clocks().for_each(LogClock::accept_outages);
@@ -238,13 +241,11 @@ impl Node {
         tasks: &mut Vec<Task>,
     ) -> Result<Arc<LocalReplicas>, StartError> {
         let (view, dissemination) = (&self.view, &self.dissemination);
-        let (busy, busy_queues) = mpsc::channel(BUSY_QUEUES_WAITING);
         let replicas = Arc::new(LocalReplicas {
             settings: self.settings.clone(),
             raft: Arc::clone(raft),
             view: Arc::clone(view),
             dissemination: Arc::clone(dissemination),
-            busy,
             observer,
             open: tokio::sync::Mutex::default(),
             has_reported_loss: false.into(),
@@ -316,13 +317,6 @@ impl Node {
             Arc::clone(view),
             supervise_turns,
         ));
-        if self.settings.grow_spreads {
-            let scaler = SpreadScaler {
-                reports: Arc::new(tokio::sync::Mutex::new(busy_queues)),
-                view: Arc::clone(view),
-            };
-            tasks.push(supervisor.spawn_restarting("spread_scaler", scaler, SpreadScaler::run));
-        }
         Ok(replicas)
     }
 

@@ -50,6 +50,12 @@ impl AddAssign for StorageCharge {
 }
 
 impl PartitionHandle {
+    /// How many queues [`Self::charges`] visits.
+    pub(crate) fn queue_count(&self) -> usize {
+        self.group()
+            .with_machine(|machine| machine.0.queues().count())
+    }
+
     /// The charge of each queue record that stores something here.
     pub fn charges(&self, catalogue: &Catalogue) -> BTreeMap<QueueId, StorageCharge> {
         let (mut charges, flows): (BTreeMap<_, _>, Vec<_>) = self.group().with_machine(|machine| {

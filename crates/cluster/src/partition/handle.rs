@@ -1,11 +1,11 @@
 //! The interface of a hosted partition towards the rest of the node.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use bytes::Bytes;
-use hikyaku_proto::node::Receivable;
+use hikyaku_proto::node::{PartitionLoad, Receivable};
 use hikyaku_queue::{Command, Counts, Delivery, Name, Operation, Outboxes, PartitionId, QueueId};
 use hikyaku_raft::{DiskState, Group, Leadership};
 use tokio::sync::{Mutex, mpsc, oneshot, watch};
@@ -22,6 +22,7 @@ use crate::consumer::Consumer;
 use crate::consumption::ConsumptionTable;
 use crate::limits::body_memory::{BodyMemory, BodyPermit};
 use crate::limits::response_room::ResponseRoom;
+use crate::load::RecentWork;
 use crate::receive_guard::ReceiveGuard;
 use crate::router::leader_table::CUT_OFF_AFTER;
 use crate::state_machines::PartitionMachine;
@@ -34,6 +35,7 @@ pub struct PartitionHandle {
     pub(super) group: Group<PartitionMachine>,
     pub(super) clock: Arc<LogClock>,
     pub(super) message_rates: LatestRates,
+    pub(super) recent_work: RecentWork,
     pub(super) holders: Arc<Holders>,
     pub(super) leading_since_ms: Arc<AtomicU64>,
     pub(super) consumption: Arc<ConsumptionTable>,
@@ -330,6 +332,25 @@ impl PartitionHandle {
     /// The messages that this leader takes and deletes in a second. Queues without any are missing.
     pub fn message_rates(&self) -> BTreeMap<QueueId, MessageRates> {
         self.message_rates.get()
+    }
+
+    /// The recent load of the partition. Only its leader knows.
+    pub(crate) fn load(&self) -> PartitionLoad {
+        let now_ms = self.now_ms().unwrap_or(0);
+        let mut load = self.recent_work.report(self.partition, |queue| {
+            let counts = self
+                .group
+                .with_machine(|machine| machine.0.counts(queue, now_ms));
+            counts.map_or(0, |counts| counts.visible)
+        });
+        if !load.queues.is_empty() {
+            let with_statistics: BTreeSet<QueueId> =
+                self.with_outboxes(|outboxes| outboxes.with_statistics().collect());
+            for queue in &mut load.queues {
+                queue.has_statistics = with_statistics.contains(&QueueId(queue.queue));
+            }
+        }
+        load
     }
 
     /// The messages that this leader has counted since the last call.

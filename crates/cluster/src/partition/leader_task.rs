@@ -31,7 +31,6 @@ use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode, until_tic
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 
-use super::busy_queues::{BusyQueue, SendRates};
 use super::call::{Call, SubmitError, own_call};
 use super::cancelled_receives::CancelledReceives;
 use super::handle::PartitionHandle;
@@ -48,6 +47,7 @@ use super::waiting_calls::WaitingCalls;
 use crate::clock::{HEAR_VOTERS_INTERVAL, HEAR_VOTERS_LIMIT, LogClock};
 use crate::consumption::Outcomes;
 use crate::limits::memory_budget::MemoryShare;
+use crate::load::{WorkMeter, work_of};
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::ControlUnavailable;
 use crate::router::leader_table::GroupRoute;
@@ -132,12 +132,11 @@ pub struct LeaderTask {
     pending_deliveries: PendingDeliveries,
     holders: Arc<Holders>,
     leading_since_ms: Arc<AtomicU64>,
-    rates: SendRates,
+    work: WorkMeter,
     message_rates: RateCounter,
     /// What was counted since the last housekeeping.
     outcomes: BTreeMap<QueueId, Outcomes>,
     crowded: Arc<AtomicBool>,
-    busy: mpsc::Sender<BusyQueue>,
     timers: TimerRounds,
     last_housekeeping: Instant,
     housekeeping_at: Instant,
@@ -169,8 +168,6 @@ pub struct LeaderTaskParts {
     pub limits: PartitionLimits,
     /// What the tasks of the node share.
     pub view: Arc<ClusterView>,
-    /// Receives the queues that are too busy for the partition.
-    pub busy: mpsc::Sender<BusyQueue>,
 }
 
 impl LeaderTask {
@@ -183,6 +180,7 @@ impl LeaderTask {
             clock: Arc::clone(&parts.clock),
         });
         let message_rates = RateCounter::default();
+        let work = WorkMeter::default();
         let holders = Arc::new(Holders::default());
         let (crowded, leading_since_ms) = (Arc::default(), Arc::default());
         let handle = PartitionHandle {
@@ -192,6 +190,7 @@ impl LeaderTask {
             group: parts.group.clone(),
             clock: Arc::clone(&parts.clock),
             message_rates: message_rates.latest(),
+            recent_work: work.recent(),
             holders: Arc::clone(&holders),
             leading_since_ms: Arc::clone(&leading_since_ms),
             consumption: Arc::clone(&parts.view.consumption),
@@ -224,11 +223,10 @@ impl LeaderTask {
             pending_deliveries: PendingDeliveries::default(),
             holders,
             leading_since_ms,
-            rates: SendRates::default(),
+            work,
             message_rates,
             outcomes: BTreeMap::new(),
             crowded,
-            busy: parts.busy,
             timers: TimerRounds::default(),
             last_housekeeping: Instant::now(),
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
@@ -297,6 +295,7 @@ impl LeaderTask {
             self.serving = false;
             self.refuse_waiting(now.leader_node);
             self.message_rates.clear();
+            self.work.clear();
             tracing::info!(
                 partition = self.partition.0,
                 term = now.term,
@@ -380,7 +379,9 @@ impl LeaderTask {
 
     fn finish(&mut self, result: Result<Applied<Vec<Outcome>>, ProposeError>, calls: Vec<Call>) {
         let waiting = self.waiting.len();
-        self.pacing.completed(calls.len(), waiting, Instant::now());
+        let now = Instant::now();
+        self.pacing.completed(calls.len(), waiting, now);
+        let latency = self.work.entry_completed(now);
         let applied = match result {
             Ok(applied) => applied,
             Err(error) => return self.failed(&error, calls),
@@ -396,6 +397,8 @@ impl LeaderTask {
         });
         self.report_applied_memory(state_bytes);
         for (call, outcome) in calls.into_iter().zip(applied.reply) {
+            let work = work_of(&call.command.operation, &call.bodies, &outcome.reply);
+            self.work.count(call.command.queue, work, latency);
             self.observe(call.command.queue, &outcome.effects);
             self.answer(call, outcome.reply, now_ms);
             self.follow_up(outcome.effects);
@@ -477,7 +480,7 @@ impl LeaderTask {
             self.wake_relay_if_needed();
             self.report_due_ticks();
             self.pending_deliveries.prune(now);
-            self.report_busy_queues(since, now_ms);
+            self.work.close_period(since);
             self.message_rates.close_period(since);
             self.report_outcomes();
             self.sweep_deleted_queues(now);
@@ -507,27 +510,6 @@ impl LeaderTask {
             self.space_entry_at = now + SPACE_ENTRY_INTERVAL;
         }
         due
-    }
-
-    fn report_busy_queues(&mut self, since: Duration, now_ms: u64) {
-        let (rates, busy) = (&mut self.rates, &self.busy);
-        self.group.with_machine(|machine| {
-            let machine = &machine.0;
-            let waiting = |queue| machine.counts(queue, now_ms).map_or(0, |it| it.visible);
-            for (queue, by_sends) in rates.check(since, waiting) {
-                let Some(descriptor) = machine.descriptor(queue) else {
-                    continue;
-                };
-                // The channel is closed on nodes that do not widen spreads.
-                let version = descriptor.version;
-                busy.try_send(BusyQueue {
-                    queue,
-                    version,
-                    by_sends,
-                })
-                .ok();
-            }
-        });
     }
 
     fn now_ms(&self) -> u64 {

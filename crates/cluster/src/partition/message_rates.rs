@@ -20,7 +20,7 @@ const PERIODS: usize = 5;
 /// further queues would save little.
 const BUSY_PARTITION_SENDS: f64 = 2_000.0;
 
-/// How long that rate has to last. Queues never move, so a burst must not decide their place.
+/// How long that rate has to last. Many queues never move, so a burst must not decide their place.
 const BUSY_PARTITION_AFTER: Duration = Duration::from_secs(30);
 
 /// Messages of a queue in a second.

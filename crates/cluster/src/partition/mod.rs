@@ -14,7 +14,6 @@
 //! - A cancelled receive hands nothing out.
 
 mod batch;
-mod busy_queues;
 mod call;
 mod cancelled_receives;
 mod charges;
@@ -41,7 +40,6 @@ mod wakeups;
 
 pub use batch::DELIVERED_MAX;
 pub use batch::{SENT_AT_BYTES, stamp, unstamp, without_digest};
-pub use busy_queues::{BUSY_WAITING, BusyQueue};
 pub use call::{Answered, SubmitError, is_probe};
 pub use charges::{StorageCharge, copy_factor};
 pub use expirations::Expirations;

@@ -5,6 +5,7 @@
 //! waiting cannot help.
 
 mod attempt;
+mod charge_scan;
 pub mod counts;
 mod error;
 mod in_flight;
@@ -18,6 +19,7 @@ pub mod queue_numbers;
 mod read;
 mod request;
 pub mod return_unread;
+mod shared_calls;
 pub mod stored_bytes;
 
 pub use error::CallError;
@@ -48,8 +50,10 @@ use crate::receive_guard::{ReceiveGuard, UnreadReceive, UnreadReceives};
 use crate::router::leader_table::GroupRoute;
 use crate::trace;
 use attempt::{Attempt, Found, find_room, local_attempt, remote_attempt};
+use charge_scan::RecentScan;
 use in_flight::InFlight;
 use load::Load;
+use shared_calls::SharedCalls;
 
 /// The pauses between attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), Duration::from_millis(200));
@@ -83,10 +87,22 @@ pub struct Router {
     load: Load,
     pub(crate) delays: Delays,
     in_flight: InFlight,
+    scans: RecentScan,
+    shared_calls: SharedCalls,
     /// The memory of the listener for clients. A node without one uses `unlimited`.
     body_memory: OnceLock<BodyMemory>,
     unlimited: BodyMemory,
     dropped_log_limit: LogLimit,
+}
+
+impl shared_calls::Sender for Router {
+    fn batch_bytes(&self) -> usize {
+        self.peers.batch_bytes()
+    }
+
+    async fn send(&self, request: &Request) -> Result<Reply, CallError> {
+        Ok(self.call(request).await?.reply)
+    }
 }
 
 impl Router {
@@ -112,6 +128,8 @@ impl Router {
             forecasts: Forecasts::default(),
             delays,
             in_flight: InFlight::default(),
+            scans: RecentScan::default(),
+            shared_calls: SharedCalls::default(),
             body_memory: OnceLock::new(),
             unlimited: BodyMemory::unlimited(),
             dropped_log_limit: LogLimit::default(),
@@ -174,6 +192,16 @@ impl Router {
         } else {
             (spread[other], Some(spread[one]))
         }
+    }
+
+    /// Like [`Self::call`] for a send or a delete that is a part of a larger batch. It needs [`Feature::LargeBatches`].
+    ///
+    /// [`Feature::LargeBatches`]: hikyaku_queue::Feature::LargeBatches
+    pub(crate) async fn call_with_others(
+        self: &Arc<Self>,
+        request: Request,
+    ) -> Result<Reply, CallError> {
+        self.shared_calls.call(self, request).await
     }
 
     /// Sends a command until it is answered or its time is over.

@@ -3,14 +3,15 @@
 //! The leader of a partition knows its sum. All leaders are asked about once a second, by a send of a
 //! tenant with a limit. Between two answers this node adds what it admits itself. So a tenant may exceed its
 //! limit by what all other nodes admit within that second and the time of an answer, and deleted messages
-//! make room as late.
+//! make room as late. A leader with many queues may answer from a recent scan (`charge_scan.rs`), which adds its age.
+//! An early refresh gets a new scan: otherwise it would forget the same admissions again and again.
 //!
 //! For a leader that does not answer, its last answer counts, as long as it still leads all the partitions of
 //! that answer. A partition that has moved to another leader is in that leader's sum, and none counts twice.
 //! The partitions of a new leader may be missing for a moment, which admits too much rather than too little.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::MutexGuard;
+use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -22,9 +23,10 @@ use tokio::sync::Notify;
 use tokio::time::{Instant, timeout_at};
 
 use super::Router;
+use super::charge_scan::{Charges, scan};
 use super::pages::{all_pages, page};
 use crate::metadata::catalogue::Catalogue;
-use crate::partition::StorageCharge;
+use crate::partition::{PartitionHandle, StorageCharge};
 
 /// How long sums are used.
 const GOOD_FOR: Duration = Duration::from_secs(1);
@@ -40,8 +42,6 @@ const OUTDATED_AFTER: Duration = Duration::from_secs(2);
 const ANSWER_LIMIT: Duration = Duration::from_millis(500);
 
 pub type TenantBytes = BTreeMap<TenantId, StorageCharge>;
-
-type Charges = BTreeMap<(TenantId, QueueId), StorageCharge>;
 
 /// The answer of a leader of these partitions.
 pub struct LeaderAnswer {
@@ -67,10 +67,19 @@ pub struct StoredBytes {
     updated: Notify,
 }
 
+/// How old the sums of a leader may be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Freshness {
+    /// The leader scans its partitions.
+    Current,
+    /// Another node may answer from a recent scan.
+    Recent,
+}
+
 /// What a caller does before it uses the sums.
 enum Refresh {
     Skip,
-    Ask,
+    Ask(Freshness),
     WaitUntil(Instant),
 }
 
@@ -154,14 +163,14 @@ impl StoredBytes {
     }
 
     /// Makes the sums recent. One caller a second asks the leaders; the others wait for it only after an idle period.
-    pub async fn refresh<F>(&self, ask: impl FnOnce() -> F)
+    pub async fn refresh<F>(&self, ask: impl FnOnce(Freshness) -> F)
     where
         F: Future<Output = BTreeMap<u64, LeaderAnswer>>,
     {
         let updated = self.updated.notified();
         match self.next_step(Instant::now()) {
             Refresh::Skip => {}
-            Refresh::Ask => self.update(ask().await),
+            Refresh::Ask(freshness) => self.update(ask(freshness).await),
             // The caller that asks may be cancelled.
             Refresh::WaitUntil(deadline) => _ = timeout_at(deadline, updated).await,
         }
@@ -174,9 +183,13 @@ impl StoredBytes {
             let deadline = sums.wait_until.filter(|deadline| now < *deadline);
             return deadline.map_or(Refresh::Skip, Refresh::WaitUntil);
         }
+        let freshness = match sums.is_expired {
+            true => Freshness::Current,
+            false => Freshness::Recent,
+        };
         (sums.asked_at, sums.expirable_at, sums.is_expired) = (Some(now), None, false);
         sums.wait_until = (age >= OUTDATED_AFTER).then(|| now + ANSWER_LIMIT);
-        Refresh::Ask
+        Refresh::Ask(freshness)
     }
 
     /// Takes in the answers of all leaders. One that did not answer keeps its last answer if it still leads
@@ -257,36 +270,41 @@ impl StoredBytes {
 
 impl Router {
     /// The charges in the partitions that are led here: those of one tenant by queue, or those of all with the queue 0.
-    fn charges_here(&self, only: Option<TenantId>, catalogue: &Catalogue) -> Charges {
-        let mut charges = Charges::new();
+    fn charges_here(
+        &self,
+        only: Option<TenantId>,
+        freshness: Freshness,
+        catalogue: &Catalogue,
+    ) -> Arc<Charges> {
         let handles = self.routes().iter().filter_map(|route| route.replica());
-        for handle in handles.filter(|handle| handle.leadership().serving) {
-            for (queue, charge) in handle.charges(catalogue) {
-                // The queue was deleted, and its messages are removed soon.
-                if let Some(record) = catalogue.get(queue)
-                    && record.tenant != TenantId::SYSTEM
-                    && only.is_none_or(|tenant| tenant == record.tenant)
-                {
-                    let queue = only.map_or(QueueId(0), |_| queue);
-                    *charges.entry((record.tenant, queue)).or_default() += charge;
-                }
-            }
+        let led: Vec<_> = handles
+            .filter(|handle| handle.leadership().serving)
+            .collect();
+        let scan = || scan(&led, only, catalogue);
+        if only.is_some() || freshness == Freshness::Current {
+            return Arc::new(scan().charges);
         }
-        charges
+        let partitions = led.iter().map(PartitionHandle::partition).collect();
+        self.scans.recent_or(partitions, Instant::now(), scan)
     }
 
     async fn charges_at(
         &self,
         node: u64,
         only: Option<TenantId>,
+        freshness: Freshness,
         catalogue: &Catalogue,
-    ) -> Option<Charges> {
+    ) -> Option<Arc<Charges>> {
         if node == self.node {
-            return Some(self.charges_here(only, catalogue));
+            return Some(self.charges_here(only, Freshness::Current, catalogue));
         }
         let rows = all_pages(|from| async move {
             let tenant = only.map(|tenant| tenant.to_string()).unwrap_or_default();
-            let request = wire::StoredBytesRequest { from, tenant };
+            let request = wire::StoredBytesRequest {
+                from,
+                tenant,
+                accepts_recent: freshness == Freshness::Recent,
+            };
             let page = self
                 .peers
                 .stored_bytes(node, request, ANSWER_LIMIT)
@@ -294,7 +312,8 @@ impl Router {
                 .ok()?;
             Some((page.tenants, page.next))
         });
-        Some(rows.await?.iter().filter_map(charge_from_wire).collect())
+        let charges = rows.await?.iter().filter_map(charge_from_wire).collect();
+        Some(Arc::new(charges))
     }
 
     /// A page of the response to another node.
@@ -304,10 +323,14 @@ impl Router {
         catalogue: &Catalogue,
     ) -> wire::StoredBytesResponse {
         let only = TenantId::parse(&request.tenant).ok();
-        let rows = self
-            .charges_here(only, catalogue)
-            .into_iter()
-            .map(charge_to_wire);
+        let freshness = match request.accepts_recent {
+            true => Freshness::Recent,
+            false => Freshness::Current,
+        };
+        let charges = self.charges_here(only, freshness, catalogue);
+        let rows = charges
+            .iter()
+            .map(|(key, charge)| charge_to_wire((*key, *charge)));
         let key = |row: &wire::TenantBytes| match only {
             Some(_) => row.queue,
             None => row.tenant.parse().expect("a tenant id is twelve digits"),
@@ -329,12 +352,17 @@ impl Router {
             .collect();
         let responses = leaders
             .into_iter()
-            .map(|node| self.charges_at(node, Some(tenant), catalogue));
+            .map(|node| self.charges_at(node, Some(tenant), Freshness::Current, catalogue));
         let mut queues = BTreeMap::<QueueId, StorageCharge>::new();
-        for ((owner, queue), charge) in join_all(responses).await.into_iter().flatten().flatten() {
+        let responses = join_all(responses).await;
+        for ((owner, queue), charge) in responses
+            .iter()
+            .flatten()
+            .flat_map(|charges| charges.iter())
+        {
             // An older release responds with all tenants.
-            if owner == tenant {
-                *queues.entry(queue).or_default() += charge;
+            if *owner == tenant {
+                *queues.entry(*queue).or_default() += *charge;
             }
         }
         queues
@@ -343,6 +371,7 @@ impl Router {
     /// Asks every leader.
     pub async fn stored_bytes_everywhere(
         &self,
+        freshness: Freshness,
         catalogue: &Catalogue,
     ) -> BTreeMap<u64, LeaderAnswer> {
         let mut leaders: BTreeMap<u64, BTreeSet<PartitionId>> = BTreeMap::new();
@@ -352,10 +381,11 @@ impl Router {
             }
         }
         let answers = leaders.into_iter().map(|(node, leads)| async move {
-            let charges = self.charges_at(node, None, catalogue).await;
+            let charges = self.charges_at(node, None, freshness, catalogue).await;
             let bytes = charges.map(|charges| {
-                let rows = charges.into_iter();
-                rows.map(|((tenant, _), charge)| (tenant, charge)).collect()
+                let rows = charges.iter();
+                rows.map(|((tenant, _), charge)| (*tenant, *charge))
+                    .collect()
             });
             (node, LeaderAnswer { leads, bytes })
         });
@@ -436,12 +466,14 @@ mod tests {
 
     /// Whether a byte is admitted under a limit of 100, while another caller learns that so many are stored.
     async fn admits_during_refresh(stored: &StoredBytes, bytes: u64) -> bool {
-        let first = stored.refresh(|| async {
+        let first = stored.refresh(|_| async {
             tokio::task::yield_now().await;
             BTreeMap::from([(1, answer(&[0], &[(1, bytes)]))])
         });
         let second = async {
-            stored.refresh(|| async { panic!("two callers ask") }).await;
+            stored
+                .refresh(|_| async { panic!("two callers ask") })
+                .await;
             stored.admit(tenant(1), 1, 100).is_ok()
         };
         futures_util::future::join(first, second).await.1
@@ -456,6 +488,27 @@ mod tests {
         tokio::time::advance(GOOD_FOR).await;
         assert!(admits_during_refresh(&stored, 100).await);
         assert!(stored.admit(tenant(1), 1, 100).is_err());
+    }
+
+    #[tokio::test(crate = "seeded", start_paused = true)]
+    async fn only_a_regular_refresh_accepts_a_recent_scan() {
+        let stored = StoredBytes::default();
+        let mut asked = Vec::new();
+        for (pause, is_early) in [(GOOD_FOR, false), (GOOD_FOR_MIN, true), (GOOD_FOR, false)] {
+            tokio::time::advance(pause).await;
+            if is_early {
+                stored.expire_early();
+            }
+            let ask = |freshness| {
+                asked.push(freshness);
+                async { BTreeMap::new() }
+            };
+            stored.refresh(ask).await;
+        }
+        assert_eq!(
+            asked,
+            [Freshness::Recent, Freshness::Current, Freshness::Recent]
+        );
     }
 
     #[test]

@@ -40,6 +40,7 @@ async fn start_with_bug(builder: NodeBuilder) -> Arc<Node> {
         replicas: Some(Arc::clone(&raft)),
         clock: builder.clock,
         entropy: Arc::new(seeded::fill_bytes),
+        processor: None,
         catalogue: builder.catalogue,
         time_notes: builder.time_notes,
         wrapping: builder.wrapping,

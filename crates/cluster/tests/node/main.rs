@@ -23,6 +23,7 @@ mod journals;
 mod keyed_timers;
 mod large_batches;
 mod largest_groups;
+mod load_placement;
 mod membership;
 mod memory;
 mod message_limit;

@@ -5,11 +5,10 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
+use futures_util::poll;
 use hikyaku_cluster::{CallError, Node, Outgoing, ReceiveError, ReceiveRequest};
-use hikyaku_metadata::{
-    Attributes, Command, JoinNode, Joined, QueueRecord, Reply, SetAttributes, TenantId,
-    message_group_partition,
-};
+use hikyaku_metadata::{Attributes, QueueRecord, SetAttributes, TenantId, message_group_partition};
 use hikyaku_queue::{DeduplicationScope, PartitionId};
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{LinkState, NodeBuilder, Wires};
@@ -390,72 +389,88 @@ async fn a_deleted_queue_is_gone_from_every_partition() {
     node.stop().await;
 }
 
-/// Sends so many batches of ten within a second of the paused clock.
-async fn send_for_a_second(node: &Node, queue: &QueueRecord, batches: u32) {
-    let second = tokio::time::sleep(Duration::from_secs(1));
-    for _ in 0..batches {
-        let batch = (0..10).map(message).collect();
-        send(node, queue, batch).await;
-    }
-    second.await;
+/// Sends concurrent batches with a message for each of the two groups, and checks each batch's results.
+async fn send_split_batches(node: &Node, queue: &QueueRecord, numbers: std::ops::Range<u8>) {
+    let groups = two_groups(queue);
+    let batches = numbers.map(async |number| {
+        let batch = vec![
+            ordered(&groups[0], 2 * number),
+            ordered(&groups[1], 2 * number + 1),
+        ];
+        let sent = send(node, queue, batch).await;
+        let ids: Vec<u8> = sent.iter().map(|sent| sent.id.0[0]).collect();
+        assert_eq!(ids, [2 * number, 2 * number + 1]);
+    });
+    join_all(batches).await;
 }
 
-async fn width(node: &Node, queue: &QueueRecord) -> usize {
-    let read = read_queue(node, &queue.name).await;
-    read.descriptor.spread.len()
+fn forwarded_requests(router: &Node) -> u64 {
+    let mut requests = router.peer_requests().into_iter();
+    requests
+        .find(|(kind, _)| *kind == "forward")
+        .expect("it is counted")
+        .1
 }
 
-/// Adds another node to the metadata. It does not run.
-async fn join_another(node: &Node) {
-    let join = JoinNode {
-        node: 8,
-        address: "node-8".to_owned(),
-        zone: String::new(),
-        certificate_name: None,
-        storage: true,
-    };
-    let joined = node.control().execute(Command::JoinNode(join)).await;
-    let expected = Reply::NodeJoined(Ok(Joined::New));
-    assert_eq!(joined.expect("answered"), expected);
-}
-
-/// A cluster that began with one node gives its queues more partitions once there are more nodes, without a
-/// restart.
-#[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_busy_queue_grows_once_there_are_several_nodes() {
-    let node = one_node().await;
-    let busy = queue(&node, "busy", false).await;
-    for expected in [1, 2] {
-        for _ in 0..13 {
-            send_for_a_second(&node, &busy, 110).await;
-        }
-        assert_eq!(width(&node, &busy).await, expected);
-        if expected == 1 {
-            join_another(&node).await;
-        }
-    }
-    node.stop().await;
+/// A router of three nodes, and a FIFO queue on two partitions.
+async fn routed_fifo_queue() -> (Vec<Arc<Node>>, Arc<Node>, Arc<QueueRecord>) {
+    let wires = Wires::default();
+    let nodes = cluster(&wires, &disks()).await;
+    let router = start_ready(NodeBuilder::router(Arc::new(wires.used_by(9)), 9)).await;
+    let queue = by_group(&router).await;
+    send_split_batches(&router, &queue, 100..101).await;
+    take_distinct(&router, &queue, 2).await;
+    (nodes, router, queue)
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_queue_that_is_too_busy_for_long_grows_and_no_other_does() {
-    let node = one_node().await;
-    join_another(&node).await;
-    let busy = queue(&node, "busy", false).await;
-    let pinned = queue_with(&node, "pinned", false, wide(1)).await;
-    let calm = queue(&node, "calm", false).await;
-    for second in 0..14 {
-        if second == 8 {
-            assert_eq!(width(&node, &busy).await, 1, "not for a short time");
-        }
-        tokio::join!(
-            send_for_a_second(&node, &busy, 110),
-            send_for_a_second(&node, &pinned, 110),
-            send_for_a_second(&node, &calm, 90),
-        );
+async fn concurrent_batches_that_are_split_share_commands() {
+    let (nodes, router, queue) = routed_fifo_queue().await;
+    let before = forwarded_requests(&router);
+    send_split_batches(&router, &queue, 0..50).await;
+    assert_eq!(forwarded_requests(&router) - before, 26, "instead of 100");
+
+    let mut received = Vec::new();
+    for group in 0..40 {
+        send(
+            &router,
+            &queue,
+            vec![ordered(&format!("own-{group}"), 210 + group)],
+        )
+        .await;
     }
-    assert_eq!(width(&node, &busy).await, 2);
-    assert_eq!(width(&node, &pinned).await, 1);
-    assert_eq!(width(&node, &calm).await, 1);
-    node.stop().await;
+    while received.len() < 60 {
+        received.extend(router.received(&queue, up_to(10)).await);
+    }
+    let in_flight = router.counts(&queue).await.expect("counted").in_flight;
+    let handles = handles(&received);
+    let before = forwarded_requests(&router);
+    // Each batch has a handle of every receive, and ends with an invalid one.
+    let deletes = (0..10).map(async |first| {
+        let mut batch: Vec<&str> = handles.iter().copied().skip(first).step_by(10).collect();
+        batch.push("invalid");
+        let mut results = router.delete(&queue, &batch).await;
+        assert!(results.pop().expect("one for each handle").is_err());
+        assert!(results.iter().all(Result::is_ok));
+    });
+    join_all(deletes).await;
+    assert!(forwarded_requests(&router) - before <= 14, "instead of 20");
+    assert_eq!(in_flight, handles.len() as u64);
+    assert_eq!(router.counts(&queue).await.expect("counted").in_flight, 0);
+    stop_all(nodes).await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_shared_command_outlasts_the_request_that_began_it() {
+    let (nodes, router, queue) = routed_fifo_queue().await;
+    let mut in_progress = Box::pin(send_split_batches(&router, &queue, 0..8));
+    let mut first = Box::pin(send_split_batches(&router, &queue, 8..9));
+    let mut second = Box::pin(send_split_batches(&router, &queue, 9..10));
+    assert!(poll!(&mut in_progress).is_pending());
+    assert!(poll!(&mut first).is_pending());
+    assert!(poll!(&mut second).is_pending());
+    drop(first);
+    tokio::join!(in_progress, second);
+    assert_eq!(router.counts(&queue).await.expect("counted").visible, 20);
+    stop_all(nodes).await;
 }

@@ -155,6 +155,8 @@ impl Metrics {
                 "Sends rejected by this node as leader, by the exhausted resource: disk space or memory." => refused_sends;
             counter hikyaku_messages_expired_total[reason]
                 "Messages that expired in the partitions that this node leads, by reason: retention or ttl." => node.expired_messages();
+            counter hikyaku_placement_changes_total[kind]
+                "Changes of placement begun by this node as metadata leader, by kind: replica, leader or spread." => node.placement_changes();
             counter hikyaku_peer_requests_total[kind]
                 "Requests sent to other nodes, apart from replication, by kind: forward (commands for partitions, and the probes and counts of receives) or rpc (all others)." => node.peer_requests();
         }

@@ -23,6 +23,7 @@ use crate::command::event::create_source::CreateSource;
 use crate::command::event::error::EventError;
 use crate::command::queue::change_options::{ChangeOptions, ChangeOptionsError};
 use crate::command::queue::replace_replay::ReplaceReplay;
+use crate::command::queue::respread::Respread;
 use crate::command::restore::error::RestoreError;
 use crate::command::restore::grant::MergeGrant;
 use crate::command::restore::identity::RestoreIdentity;
@@ -260,6 +261,8 @@ commands! {
     78 EditRule -> SourceChanged(Result<u64, EventError>),
     /// Records a held jump or outage.
     79 SetHeldTime -> TimeOfDaySet,
+    /// Gives a queue the partitions that were chosen by load.
+    80 Respread -> SpreadWidened,
 }
 
 /// For callers that choose the command at run time.
@@ -320,6 +323,7 @@ impl Command {
                 | Self::Housekeep
                 | Self::PartitionEmptied(_)
                 | Self::WidenSpread(_)
+                | Self::Respread(_)
                 | Self::ReplicaPromoted(_)
                 | Self::ReplicaRemoved(_)
                 | Self::AbandonMove(_)

@@ -16,8 +16,8 @@ use std::cmp::Reverse;
 /// the default 32 partitions are all in use from about 1,000 queues on.
 pub const QUEUES_PER_PARTITION: usize = 32;
 
-/// The fewest partitions that are filled together. Queues never move, so a smaller cluster needs several partitions
-/// to hand to the nodes that join it.
+/// The fewest partitions that are filled together. FIFO queues never move, so a smaller cluster needs several
+/// partitions to hand to the nodes that join it.
 const FILLED_TOGETHER_MIN: u32 = 3;
 
 /// The rows of a cluster, as its nodes are now.

@@ -13,6 +13,8 @@
 //! on different partitions in different queues. The partition of a slot depends on the set of
 //! partitions, not on their order.
 
+use std::collections::BTreeSet;
+
 use hikyaku_queue::{DeduplicationScope, Descriptor, PartitionId, QueueId, QueueKind};
 
 /// The most partitions of a standard queue: a receive may have to ask each of them.
@@ -82,6 +84,12 @@ pub(crate) fn respread(descriptor: &mut Descriptor, spread: Vec<PartitionId>) {
     let left = descriptor.visited().filter(|it| !spread.contains(it));
     descriptor.draining = left.collect();
     descriptor.spread = spread;
+}
+
+/// Whether these are one or more distinct partitions of a cluster that has so many.
+pub(crate) fn is_spread(spread: &[PartitionId], partitions: u32) -> bool {
+    let existing: BTreeSet<_> = spread.iter().filter(|it| it.0 < partitions).collect();
+    !spread.is_empty() && existing.len() == spread.len()
 }
 
 /// The slot of a message group.

@@ -22,11 +22,15 @@ pub(crate) const TAGS: [ExtensionTag; 6] = [
 impl QueueRecord {
     /// Whether the cluster may give it more partitions. Priorities and flow control apply within one.
     pub fn spreads_automatically(&self) -> bool {
-        let options = self.options();
         !self.is_fifo()
             && self.settings.spread_width == 0
-            && !options.priorities
-            && !needs_one_partition(&options, false)
+            && !self.options().priorities
+            && !self.needs_one_partition()
+    }
+
+    /// Whether its flow control keeps it on one partition, whatever its owner asks for.
+    pub fn needs_one_partition(&self) -> bool {
+        needs_one_partition(&self.options(), self.is_fifo())
     }
 }
 

@@ -13,6 +13,7 @@ pub(crate) mod issuer;
 pub(crate) mod key_ring;
 mod limit_table;
 pub(crate) mod limits;
+pub(crate) mod mobility;
 pub(crate) mod move_task;
 pub(crate) mod node;
 pub(crate) mod plan;

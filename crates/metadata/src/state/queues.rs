@@ -7,6 +7,7 @@ use crate::catalogue::table::Removal;
 use crate::placement::rows::Rows;
 use crate::placement::spread::{respread, spread_from};
 use crate::record::hidden::QueueRole;
+use crate::record::mobility::Mobility;
 use crate::record::queue::QueueRecord;
 use crate::record::tenant_id::TenantId;
 use hikyaku_queue::{Descriptor, PartitionId, QueueId, QueueState};
@@ -63,6 +64,23 @@ impl ClusterState {
     /// How many queues of tenants have the partition in their spread.
     pub fn queues_on(&self, partition: PartitionId) -> usize {
         self.occupancy.get(partition)
+    }
+
+    /// The live queues from this id on, by id. They include topics and the other hidden queues.
+    pub fn queues_from(&self, first: QueueId) -> impl Iterator<Item = &QueueRecord> {
+        let queues = self.records.queues.by_key().range(first..);
+        queues.map(|(_, record)| &**record)
+    }
+
+    /// Whether [`Respread`](crate::Respread) would let the queue leave the partitions in which it is only a guest.
+    ///
+    /// A delivery or a redrive that still needs such a partition makes the queue a guest there again.
+    pub fn releases_guests(&self, record: &QueueRecord) -> bool {
+        !record.descriptor.guests.is_empty()
+            && record.role() == QueueRole::Queue
+            && record.mobility() == Mobility::Free
+            && record.active_move().is_none()
+            && !self.has_sources(record)
     }
 
     pub(crate) fn next_queue_id(&mut self) -> QueueId {

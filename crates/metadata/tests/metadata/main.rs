@@ -32,6 +32,7 @@ mod recovery;
 mod redrive;
 mod redriving;
 mod released;
+mod respread;
 mod restore;
 mod rollback;
 mod samples;

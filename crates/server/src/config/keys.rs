@@ -49,7 +49,7 @@ keys! {
     cluster.partitions => "Number of partitions (Raft groups that store messages), fixed at bootstrap";
     cluster.auto_finalize =>
         "Finalize an upgrade as soon as all members run the new release. Finalizing prevents a rollback";
-    cluster.grow_queues => "Spread standard queues over more partitions automatically as their load grows";
+    cluster.grow_queues => "Widen, move and narrow standard queues, topics and buses by their load. The metadata leader's value applies";
     cluster.cooldown_ms =>
         "Time before a deleted queue's name can be reused, and minimum time between purges of a queue, in ms. Applies \
          to the whole cluster; the last node to start sets it. If empty, the cluster keeps its current value, \

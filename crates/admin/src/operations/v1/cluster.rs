@@ -16,6 +16,7 @@ pub(crate) async fn get(call: &Call<'_>, _: v1::GetCluster) -> Result<v1::Cluste
         id: names::cluster_id(&survey.cluster_id),
         healthy: problems.is_empty(),
         problems,
+        bottlenecks: status::bottlenecks(&survey),
         fault_tolerance: status::may_fail(&survey) as u64,
         replication: survey.replication,
         format_level: survey.format.map(|it| it.level),
@@ -37,5 +38,6 @@ fn node(node: &wire::Node) -> v1::ClusterNode {
         replicas: node.replicas,
         leaders: node.leads,
         free_bytes: node.space.map(|it| it.free_bytes),
+        cpu_percent: node.cpu_percent,
     }
 }

@@ -16,7 +16,7 @@ use bytes::Bytes;
 use futures_util::future::try_join_all;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{
-    Counts, MessageId, MessageOptions, Name, Operation, PartitionId, Reply, SendError,
+    Counts, Feature, MessageId, MessageOptions, Name, Operation, PartitionId, Reply, SendError,
 };
 
 use crate::consumer::Consumer;
@@ -160,6 +160,15 @@ pub enum HandleError<E: std::error::Error> {
 }
 
 impl Node {
+    /// Runs the command of a batch for one partition. If the batch is split over partitions, other batches may share the command.
+    async fn call_for_batch(&self, request: Request, is_split: bool) -> Result<Reply, CallError> {
+        if is_split && self.catalogue().formats().supports(Feature::LargeBatches) {
+            // Boxed, because it would enlarge the future of every send and delete.
+            return Box::pin(self.view().router.call_with_others(request)).await;
+        }
+        Ok(self.router().call(&request).await?.reply)
+    }
+
     /// Counts a queue's messages over its partitions.
     pub async fn counts(&self, queue: &QueueRecord) -> Result<Counts, CallError> {
         let partitions = queue.descriptor.visited();

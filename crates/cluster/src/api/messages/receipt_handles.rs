@@ -63,13 +63,14 @@ impl Node {
         read: impl Fn(Reply) -> Result<Vec<Result<(), E>>, CallError>,
     ) -> Vec<Result<(), HandleError<E>>> {
         let (mut results, by_partition) = self.open_handles(queue, handles);
+        let is_split = by_partition.len() > 1;
         let calls = by_partition.iter().map(|(partition, opened)| {
             let request = self.request(queue, *partition, operation(opened));
-            async move { self.router().call(&request).await }
+            self.call_for_batch(request, is_split)
         });
         let answers = join_all(calls).await;
-        for (opened, routed) in by_partition.values().zip(answers) {
-            match routed.and_then(|routed| read(routed.reply)) {
+        for (opened, reply) in by_partition.values().zip(answers) {
+            match reply.and_then(&read) {
                 Ok(answers) => {
                     for ((place, _), answer) in opened.iter().zip(answers) {
                         results[*place] = answer.map_err(HandleError::Refused);

@@ -64,9 +64,10 @@ impl Node {
             };
         }
         let parts = by_message_group(queue, messages);
+        let is_split = parts.len() > 1;
         let sends = parts
             .into_iter()
-            .map(|(partition, part)| self.send_by_group(queue, partition, part));
+            .map(|(partition, part)| self.send_by_group(queue, partition, part, is_split));
         let mut placed: Vec<(usize, Result<Sent, SendFailure>)> = Vec::with_capacity(count);
         for (places, answers) in join_all(sends).await {
             match answers {
@@ -89,16 +90,18 @@ impl Node {
         queue: &QueueRecord,
         partition: PartitionId,
         mut part: Part,
+        is_split: bool,
     ) -> (Vec<usize>, Result<Answers, CallError>) {
         if let Err(error) = self.seal_part(queue, &mut part).await {
             return (part.places, Err(error));
         }
         let (places, mut request) = self.send_request(queue, part);
         request.partition = partition;
-        let answers = match self.send_to(&request).await {
+        let reply = self.call_for_batch(request, is_split).await;
+        let answers = match reply.and_then(answers_in) {
             Ok(Some(answers)) => Ok(answers),
             Ok(None) => {
-                tracing::error!(queue = ?request.queue, partition = partition.0, "a partition of a FIFO queue rejected a send");
+                tracing::error!(queue = ?queue.descriptor.id, partition = partition.0, "a partition of a FIFO queue rejected a send");
                 Err(CallError::Unavailable { no_effect: true })
             }
             Err(error) => Err(error),
@@ -146,11 +149,7 @@ impl Node {
 
     /// `None` when the partition no longer belongs to the queue. The command had no effect then.
     async fn send_to(&self, request: &Request) -> Result<Option<Answers>, CallError> {
-        match self.router().call(request).await?.reply {
-            Reply::Sent(answers) => Ok(Some(answers)),
-            Reply::TakesNoSends => Ok(None),
-            reply => Err(unexpected(&reply)),
-        }
+        answers_in(self.router().call(request).await?.reply)
     }
 
     /// The newest record of the queue.
@@ -168,6 +167,15 @@ impl Node {
         let mut request = self.request(queue, queue.descriptor.spread[0], operation);
         request.bodies = part.bodies;
         (part.places, request)
+    }
+}
+
+/// `None` when the partition no longer belongs to the queue.
+fn answers_in(reply: Reply) -> Result<Option<Answers>, CallError> {
+    match reply {
+        Reply::Sent(answers) => Ok(Some(answers)),
+        Reply::TakesNoSends => Ok(None),
+        reply => Err(unexpected(&reply)),
     }
 }
 

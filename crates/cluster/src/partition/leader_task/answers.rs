@@ -24,17 +24,14 @@ impl LeaderTask {
         let found = matches!(&reply, Reply::Received(deliveries) if !deliveries.is_empty());
         match &reply {
             Reply::Sent(results) => {
-                self.rates.count(queue, results.len());
                 let is_new = |sent: &&Sent| !sent.duplicate;
                 let sent = results.iter().flatten().filter(is_new).count();
                 self.message_rates.count_sent(queue, sent);
             }
             Reply::Delivered { inserted } => {
-                self.rates.count(queue, *inserted as usize);
                 self.message_rates.count_sent(queue, *inserted as usize);
             }
             Reply::Emitted(results) if !call.fires_ticks() => {
-                self.rates.count(queue, results.len());
                 self.message_rates
                     .count_sent(queue, results.iter().flatten().count());
             }

@@ -53,9 +53,11 @@ impl LeaderTask {
             self.linger_until = None;
             match self.group.submit(batch.head, batch.bodies).await {
                 Ok(submitted) => {
+                    let now = Instant::now();
                     if is_unloaded {
-                        self.pacing.measure_next(Instant::now());
+                        self.pacing.measure_next(now);
                     }
+                    self.work.entry_proposed(now);
                     self.pacing.proposed(calls.len());
                     self.proposals.push(Proposal { submitted, calls });
                 }

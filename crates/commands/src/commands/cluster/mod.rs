@@ -230,6 +230,9 @@ fn page(survey: &wire::Survey, problems: &[String]) -> Table {
     for problem in problems {
         line("problem", problem);
     }
+    for bottleneck in status::bottlenecks(survey) {
+        line("bottleneck", &bottleneck);
+    }
     page
 }
 
@@ -246,6 +249,9 @@ fn about(node: &wire::Node) -> String {
     let lag: u64 = node.lags.iter().map(|lag| lag.entries).sum();
     if lag > 0 {
         write!(about, ", {lag} entries behind").expect("a String takes every character");
+    }
+    if let Some(percent) = node.cpu_percent {
+        write!(about, ", CPU {percent} % busy").expect("a String takes every character");
     }
     if let Some(space) = node.space.filter(|_| node.answers) {
         let free = names::size(space.free_bytes);
@@ -268,6 +274,30 @@ mod tests {
         assert!(is_needlessly_unreplicated(&survey));
         survey.nodes[2].state = NodeState::Decommissioned.into();
         assert!(!is_needlessly_unreplicated(&survey));
+    }
+
+    #[test]
+    fn the_page_shows_how_busy_nodes_are_and_names_a_limited_queue() {
+        let mut survey = healthy();
+        survey.nodes[0].cpu_percent = Some(93);
+        survey.limited_queues.push(wire::LimitedQueue {
+            tenant: "000000000000".to_owned(),
+            kind: "queue".to_owned(),
+            name: "orders".to_owned(),
+            partition: 1,
+            remedy: "raise it".to_owned(),
+        });
+        let page = page(&survey, &problems(&survey)).text(true, Style::new());
+        for line in [
+            "node         0000000000000001 at node-1:1: 2 replicas, leads 0, CPU 93 % busy",
+            "health       healthy",
+            "bottleneck   queue orders of tenant 000000000000 is limited by its only partition, 1: raise it",
+        ] {
+            assert!(
+                page.lines().any(|shown| shown == line),
+                "no {line:?} in\n{page}"
+            );
+        }
     }
 
     #[test]

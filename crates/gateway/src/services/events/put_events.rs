@@ -61,7 +61,8 @@ pub(crate) async fn put_all(entries: Vec<Entry>, call: &Call<'_>) -> Result<Resu
         .zip(ids)
         .map(|(entry, id)| Submission::new(entry, id, call))
         .collect();
-    for is_current in [false, true] {
+    // The third attempt follows a change of a bus's partitions during the second.
+    for is_current in [false, true, true] {
         let mut open: Vec<_> = submissions
             .iter_mut()
             .filter(|submission| submission.outcome.is_none())

@@ -138,20 +138,25 @@ fn published(entry: Option<&str>, sent: &Sent) -> Published {
 
 /// Publishes messages in one command: all or none.
 async fn publish_to(
-    partition: PartitionId,
+    mut partition: PartitionId,
     arn: &TopicArn,
     messages: &[&Message<'_>],
     call: &Call<'_>,
 ) -> Result<Vec<Sent>, SnsError> {
     let (topics, topic_arn) = (call.delivery, arn.to_string());
     let mut is_paced = false;
-    for is_current in [false, true] {
+    // The third attempt follows a change of the topic's partitions during the second.
+    for is_current in [false, true, true] {
         if is_current {
             call.refresh().await?;
         } else if !call.node.has_recent_catalogue() {
             continue;
         }
         let plan = plan(call).await?;
+        // Only a standard topic leaves a partition, and any of its partitions takes any message.
+        if !plan.topic.descriptor.spread.contains(&partition) {
+            partition = call.node.partition_for(&plan.topic, None);
+        }
         let mut memory = BodyCharge::default();
         let routes = plan.subscriptions.len()
             * if plan.topic.is_fifo() {

@@ -9,6 +9,7 @@ pub mod fixture;
 mod flow_control;
 mod json_responses;
 mod limits;
+mod moves;
 mod observability;
 mod other_callers;
 mod policies;

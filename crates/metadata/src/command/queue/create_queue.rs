@@ -8,7 +8,7 @@
 
 use crate::coded::{fields, variants};
 use crate::placement::rows::Rows;
-use crate::placement::spread::{first_width, spread_from};
+use crate::placement::spread::{first_width, is_spread, spread_from};
 use crate::record::attributes::{AttributeError, AttributeName, Attributes};
 use crate::record::cluster::ClusterRecord;
 use crate::record::flow_control;
@@ -21,7 +21,7 @@ use hikyaku_queue::{
     DeduplicationScope, Descriptor, Extensions, Feature, FormatLevel, PartitionId, Paused, QueueId,
     QueueKind, QueueOptions, QueueState,
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 const DEFAULT_VISIBILITY_TIMEOUT_MS: u64 = 30_000;
 const DEFAULT_RETENTION_MS: u64 = 345_600_000;
@@ -291,12 +291,6 @@ impl CreateQueue {
             dedup_scope: scope.unwrap_or(DeduplicationScope::Queue),
         }
     }
-}
-
-/// Whether these are one or more distinct partitions of a cluster that has so many.
-fn is_spread(spread: &[PartitionId], partitions: u32) -> bool {
-    let existing: BTreeSet<_> = spread.iter().filter(|it| it.0 < partitions).collect();
-    !spread.is_empty() && existing.len() == spread.len()
 }
 
 fields! { CreateQueue { tenant, name, fifo, attributes, tags } }

@@ -10,6 +10,7 @@ pub(crate) mod pause_queue;
 pub(crate) mod purge_queue;
 pub(crate) mod replace_policy;
 pub(crate) mod replace_replay;
+pub(crate) mod respread;
 pub(crate) mod set_attributes;
 pub(crate) mod tag_queue;
 pub(crate) mod untag_queue;

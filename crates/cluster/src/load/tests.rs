@@ -1,0 +1,574 @@
+//! The planner against real metadata, and a model of the load.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use hikyaku_metadata::{
+    AcceptTransfers, Attributes, ClusterRecord, Command, CreateQueue, CreateTenant, Envelope,
+    Feature, FormatLevel, Found, GroupKey, Hint, Metadata, NodeRecord, PartitionEmptied,
+    PlaceQueue, RaiseFormats, Reply, Respread, TenantId, encode_entry, founding_leaders,
+    founding_placement,
+};
+use hikyaku_proto::node as wire;
+use hikyaku_queue::{PartitionId, QueueId, RequestId};
+use tokio::time::Instant;
+
+use super::budget::{BURST, REFILL};
+use super::cluster_load::BACKLOG_WIDENS;
+use super::narrowing::QUIET_TIME;
+use super::{ChangeKind, ClusterLoad, Planner, SpreadChange, limited_queues};
+
+const PARTITIONS: u32 = 32;
+const ROUND: Duration = Duration::from_secs(5);
+const MINUTE: Duration = Duration::from_mins(1);
+
+/// The work per second, as leader and follower, that takes one core.
+const CORE_WORK: f64 = 100_000.0;
+
+/// A cluster whose nodes report the work that its queues demand.
+struct Model {
+    metadata: Metadata,
+    entries: u64,
+    leaders: BTreeMap<GroupKey, u64>,
+    planner: Planner,
+    now: Instant,
+    /// The work per second of each queue, over all its partitions.
+    demand: BTreeMap<QueueId, f64>,
+    /// The visible messages of each queue, over all its partitions.
+    backlogs: BTreeMap<QueueId, u64>,
+    with_statistics: BTreeSet<QueueId>,
+    cores: u64,
+    /// The cores that every node uses for something else.
+    other_cores: f64,
+    commit_seconds: f64,
+    silent: Option<u64>,
+}
+
+impl Model {
+    fn new(nodes: u64) -> Self {
+        Self::at_level(nodes, FormatLevel::LATEST)
+    }
+
+    fn at_level(nodes: u64, formats: FormatLevel) -> Self {
+        let zones = (1..=nodes).map(|node| (node, String::new())).collect();
+        let placement = founding_placement(&zones, PARTITIONS, 3);
+        let now = Instant::now();
+        let mut model = Self {
+            metadata: Metadata::new(),
+            entries: 0,
+            leaders: founding_leaders(&placement),
+            planner: Planner::new(now),
+            now,
+            demand: BTreeMap::new(),
+            backlogs: BTreeMap::new(),
+            with_statistics: BTreeSet::new(),
+            cores: 1,
+            other_cores: 0.0,
+            commit_seconds: 0.001,
+            silent: None,
+        };
+        let records = (1..=nodes).map(|node| NodeRecord::storage(node, format!("node-{node}")));
+        let cluster = ClusterRecord {
+            cluster_id: 1,
+            partitions: PARTITIONS,
+            replication: 3,
+            handle_keys: vec![(1, [7; 64])],
+            nodes: records.collect(),
+        };
+        model.apply(Found { cluster, placement }.into());
+        let known_by = (1..=nodes).collect();
+        model.apply(RaiseFormats { formats, known_by }.into());
+        model
+    }
+
+    fn apply(&mut self, command: Command) -> Reply {
+        self.entries += 1;
+        let envelope = Envelope {
+            request_id: RequestId(self.entries.into()),
+            not_after: u64::MAX,
+            command,
+        };
+        let outcomes = self
+            .metadata
+            .apply_entry(self.entries, &encode_entry(1, &[envelope]));
+        outcomes.unwrap().remove(0).reply
+    }
+
+    /// A queue of the default tenant on this partition, which demands so many cores of a leader.
+    fn queue(&mut self, partition: u32, cores: f64) -> QueueId {
+        self.queue_of(
+            TenantId::DEFAULT,
+            Attributes::default(),
+            &[partition],
+            cores,
+        )
+    }
+
+    fn queue_of(
+        &mut self,
+        tenant: TenantId,
+        attributes: Attributes,
+        spread: &[u32],
+        cores: f64,
+    ) -> QueueId {
+        let create = CreateQueue {
+            tenant,
+            name: format!("queue-{}", self.entries),
+            fifo: false,
+            attributes,
+            tags: BTreeMap::new(),
+        };
+        let place = PlaceQueue {
+            create,
+            limit: None,
+            hint: Hint::Restore(spread.iter().copied().map(PartitionId).collect()),
+        };
+        let Reply::QueueCreated(Ok(created)) = self.apply(place.into()) else {
+            panic!("the queue was not created");
+        };
+        self.set_cores(created.queue, cores);
+        created.queue
+    }
+
+    fn set_cores(&mut self, queue: QueueId, cores: f64) {
+        self.demand.insert(queue, cores * CORE_WORK / 2.0);
+    }
+
+    fn spread(&self, queue: QueueId) -> Vec<PartitionId> {
+        self.metadata
+            .queue(queue)
+            .unwrap()
+            .descriptor
+            .spread
+            .clone()
+    }
+
+    fn leaders_of(&self, queue: QueueId) -> BTreeSet<u64> {
+        let spread = self.spread(queue).into_iter();
+        spread
+            .map(|id| self.leaders[&GroupKey::Partition(id)])
+            .collect()
+    }
+
+    /// Each measurement has an error of up to 3 %.
+    fn partition_load(&self, id: PartitionId) -> wire::PartitionLoad {
+        let mut queues = Vec::new();
+        for (queue, demand) in &self.demand {
+            let spread = self.spread(*queue);
+            if spread.contains(&id) && *demand > 0.0 {
+                let mut noise = [0];
+                seeded::fill_bytes(&mut noise);
+                let factor = 0.97 + 0.06 * f64::from(noise[0]) / 255.0;
+                queues.push(wire::QueueLoad {
+                    queue: queue.0,
+                    work_per_second: (factor * demand / spread.len() as f64) as u64,
+                    visible_messages: self.backlogs.get(queue).unwrap_or(&0) / spread.len() as u64,
+                    has_statistics: self.with_statistics.contains(queue),
+                });
+            }
+        }
+        queues.sort_by_key(|queue| std::cmp::Reverse(queue.work_per_second));
+        let work_per_second = queues.iter().map(|queue| queue.work_per_second).sum();
+        wire::PartitionLoad {
+            partition: id.0,
+            work_per_second,
+            work_in_flight: (work_per_second as f64 * self.commit_seconds) as u64,
+            queues,
+        }
+    }
+
+    fn load(&self) -> ClusterLoad {
+        let members = self.metadata.members();
+        let mut reports: BTreeMap<u64, wire::NodeLoad> = members
+            .map(|node| (node, wire::NodeLoad::default()))
+            .collect();
+        for id in (0..PARTITIONS).map(PartitionId) {
+            let report = reports
+                .get_mut(&self.leaders[&GroupKey::Partition(id)])
+                .unwrap();
+            report.partitions.push(self.partition_load(id));
+        }
+        let work = ClusterLoad::new(reports.clone(), self.metadata.groups()).node_work();
+        // Clients wait for their responses, so the busiest node slows all of them.
+        let most_cores = work.values().copied().fold(0.0, f64::max) / CORE_WORK;
+        let speed = (self.cores as f64 / most_cores).min(1.0);
+        for (node, report) in &mut reports {
+            let cores = (speed * work[node] / CORE_WORK + self.other_cores).min(self.cores as f64);
+            report.cpu = Some(wire::CpuUse {
+                used_millicores: (cores * 1_000.0) as u64,
+                limit_millicores: self.cores * 1_000,
+            });
+        }
+        reports.retain(|node, _| self.silent != Some(*node));
+        ClusterLoad::new(reports, self.metadata.groups())
+    }
+
+    /// Plans and applies changes for this time, and returns the changes of each round that had some.
+    fn run(&mut self, time: Duration) -> Vec<Vec<SpreadChange>> {
+        let end = self.now + time;
+        let mut rounds = Vec::new();
+        while self.now < end {
+            self.now += ROUND;
+            let load = self.load();
+            let changes = self.planner.plan(&self.metadata, &load, self.now);
+            for change in &changes {
+                self.change(change);
+            }
+            rounds.extend((!changes.is_empty()).then_some(changes));
+        }
+        rounds
+    }
+
+    /// The former partitions are empty at once.
+    fn change(&mut self, change: &SpreadChange) {
+        let queue = change.queue;
+        let respread = Respread {
+            queue,
+            version: change.version,
+            spread: change.spread.clone(),
+        };
+        self.apply(respread.into());
+        if self.metadata.formats().supports(Feature::LoadPlacement) {
+            assert_eq!(
+                self.spread(queue),
+                change.spread,
+                "the metadata allows every planned change"
+            );
+        }
+        for partition in self
+            .metadata
+            .queue(queue)
+            .unwrap()
+            .descriptor
+            .draining
+            .clone()
+        {
+            let version = self.metadata.queue(queue).unwrap().descriptor.version;
+            self.apply(
+                PartitionEmptied {
+                    queue,
+                    version,
+                    partition,
+                }
+                .into(),
+            );
+        }
+    }
+
+    /// The work of the busiest node, as a multiple of the mean.
+    fn imbalance(&self) -> f64 {
+        let work = self.load().node_work();
+        let mean = work.values().sum::<f64>() / work.len() as f64;
+        work.into_values().fold(0.0, f64::max) / mean
+    }
+}
+
+fn fixed_width(width: u32) -> Attributes {
+    Attributes {
+        spread_width: Some(width),
+        ..Attributes::default()
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_overloaded_queue_gets_one_partition_per_node_and_then_stays() {
+    for nodes in [2, 3, 9, 16] {
+        let mut model = Model::new(nodes);
+        let queue = model.queue(0, 100.0);
+        model.commit_seconds = 0.0;
+        assert!(model.run(2 * MINUTE).len() <= 5);
+        assert_eq!(model.spread(queue).len() as u64, nodes);
+        assert_eq!(model.leaders_of(queue).len() as u64, nodes);
+        assert!(model.run(2 * QUIET_TIME).is_empty());
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_queue_widens_only_as_far_as_it_needs() {
+    let mut model = Model::new(9);
+    let fits = model.queue(0, 0.6);
+    assert!(model.run(2 * MINUTE).is_empty());
+    model.set_cores(fits, 0.9);
+    model.run(3 * QUIET_TIME);
+    assert_eq!(model.spread(fits).len(), 2);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn queues_from_a_smaller_cluster_move_to_the_quiet_nodes_and_then_stay() {
+    for queues in [9, 64, 96] {
+        let mut model = Model::new(9);
+        model.commit_seconds = 0.0;
+        for number in 0..queues {
+            model.queue(number % 3, 9.0 / f64::from(queues));
+        }
+        assert!(model.imbalance() > 1.4);
+        model.run(3 * MINUTE);
+        assert!(
+            model.imbalance() < 1.2,
+            "{queues} queues: {}",
+            model.imbalance()
+        );
+        model.run(QUIET_TIME + MINUTE);
+        let later = model.run(3 * QUIET_TIME);
+        assert!(later.is_empty(), "{queues} queues: {later:?}");
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn nothing_changes_while_all_nodes_are_equally_overloaded() {
+    let mut model = Model::new(3);
+    for partition in 0..3 {
+        model.queue(partition, 1.0);
+    }
+    assert!(model.run(2 * QUIET_TIME).is_empty());
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_light_queue_stays_on_a_node_that_is_busy_for_another_reason() {
+    let mut model = Model::new(3);
+    model.other_cores = 1.0;
+    model.queue(0, 0.005);
+    assert!(model.run(2 * MINUTE).is_empty());
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_neighbour_leaves_a_queue_whose_owner_has_fixed_its_width() {
+    let mut model = Model::new(6);
+    let fixed = model.queue_of(TenantId::DEFAULT, fixed_width(1), &[0], 0.9);
+    let neighbour = model.queue(0, 0.1);
+    model.run(2 * MINUTE);
+    assert_eq!(model.spread(fixed), [PartitionId(0)]);
+    assert!(
+        model
+            .leaders_of(neighbour)
+            .is_disjoint(&model.leaders_of(fixed))
+    );
+
+    let record_of = |queue| model.metadata.queue(queue).cloned().map(Into::into);
+    let [limited] = &limited_queues(&model.load(), record_of)[..] else {
+        panic!("one queue is limited");
+    };
+    assert_eq!(limited.name, model.metadata.queue(fixed).unwrap().name);
+    assert!(limited.remedy.contains("Hikyaku.Spread"));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_quiet_queue_is_halved_every_ten_minutes() {
+    let mut model = Model::new(9);
+    let queue = model.queue(0, 100.0);
+    model.run(2 * MINUTE);
+    model.set_cores(queue, 0.01);
+    assert!(model.run(QUIET_TIME - MINUTE).is_empty());
+    model.run(2 * MINUTE);
+    for width in [5, 3, 2, 1, 1] {
+        assert_eq!(model.spread(queue).len(), width);
+        model.run(QUIET_TIME + ROUND);
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn no_steady_load_widens_and_narrows_a_queue_in_turn() {
+    for tenths in [3, 6, 8, 10, 14, 20, 30] {
+        let mut model = Model::new(9);
+        let queue = model.queue(0, 100.0);
+        model.run(2 * MINUTE);
+        model.set_cores(queue, f64::from(tenths) / 10.0);
+        let rounds = model.run(6 * QUIET_TIME);
+        let mut changes = rounds.iter().flatten();
+        assert!(
+            changes.all(|change| change.kind == ChangeKind::Narrow),
+            "{tenths}: {rounds:?}"
+        );
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_spread_from_an_earlier_release_shrinks_to_the_size_of_the_cluster() {
+    let mut model = Model::new(3);
+    let all = Vec::from_iter(0..PARTITIONS);
+    let queue = model.queue_of(TenantId::DEFAULT, Attributes::default(), &all, 3.0);
+    model.run(2 * MINUTE);
+    assert!(model.spread(queue).len() <= 6);
+    assert_eq!(model.leaders_of(queue).len(), 3);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_leader_with_spare_cores_gets_a_second_partition_and_no_third() {
+    let mut model = Model::new(3);
+    model.cores = 16;
+    model.commit_seconds = 0.05;
+    let queue = model.queue(0, 6.0);
+    model.run(2 * QUIET_TIME);
+    assert_eq!(model.spread(queue).len(), 6);
+    assert_eq!(model.leaders_of(queue).len(), 3);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn slow_disks_do_not_widen_a_queue_beyond_one_partition_per_node() {
+    let mut model = Model::new(3);
+    model.commit_seconds = 1.0;
+    let queue = model.queue(0, 0.3);
+    model.run(2 * QUIET_TIME);
+    assert_eq!(model.spread(queue).len(), 3);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_very_large_backlog_widens_a_queue_and_keeps_it_wide() {
+    let mut model = Model::new(6);
+    let queue = model.queue(0, 0.01);
+    model.backlogs.insert(queue, BACKLOG_WIDENS + 1);
+    assert_eq!(model.run(3 * QUIET_TIME).len(), 1);
+    assert_eq!(model.spread(queue).len(), 2);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn nothing_changes_while_a_node_is_silent() {
+    let mut model = Model::new(4);
+    model.queue(0, 100.0);
+    model.silent = Some(4);
+    assert!(model.run(2 * MINUTE).is_empty());
+    model.silent = None;
+    assert!(!model.run(MINUTE).is_empty());
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_earlier_format_level_only_widens() {
+    let mut model = Model::at_level(9, FormatLevel(Feature::LoadPlacement.level().0 - 1));
+    for number in 0..6 {
+        model.queue(number % 2, 1.0);
+    }
+    model.queue_of(TenantId::DEFAULT, Attributes::default(), &[4, 5], 0.0);
+    let changes = Vec::from_iter(model.run(2 * QUIET_TIME).into_iter().flatten());
+    assert!(!changes.is_empty());
+    assert!(
+        changes
+            .iter()
+            .all(|change| change.kind == ChangeKind::Widen)
+    );
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn one_tenant_cannot_keep_the_cluster_moving_or_use_up_the_changes_of_another() {
+    let mut model = Model::new(9);
+    let restless = TenantId::parse("111111111111").unwrap();
+    let name = "restless".to_owned();
+    model.apply(
+        CreateTenant {
+            tenant: restless,
+            name,
+        }
+        .into(),
+    );
+    let mut rounds = 0;
+    let time = 3 * REFILL;
+    for number in 0..time.as_secs() / 30 {
+        let queue = model.queue_of(restless, Attributes::default(), &[number as u32 % 9], 5.0);
+        let changes = model.run(Duration::from_secs(30));
+        rounds += changes
+            .iter()
+            .filter(|changes| changes[0].kind != ChangeKind::Narrow)
+            .count();
+        model.demand.remove(&queue);
+    }
+    assert!(
+        (BURST..=BURST + 3).contains(&(rounds as u32)),
+        "{rounds} rounds"
+    );
+
+    // The restless tenant spends its last rounds, and then has most of the work beside another tenant.
+    for partition in (0..PARTITIONS).step_by(4) {
+        model.queue_of(restless, Attributes::default(), &[partition], 5.0);
+        model.run(Duration::from_secs(20));
+    }
+    model.demand.clear();
+    model.queue_of(restless, fixed_width(1), &[0], 0.6);
+    let other = model.queue(0, 0.4);
+    model.run(MINUTE);
+    assert_ne!(model.spread(other), [PartitionId(0)]);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn several_wide_queues_follow_the_growth_of_the_cluster() {
+    let mut model = Model::new(9);
+    model.commit_seconds = 0.0;
+    let queues =
+        [(); 8].map(|()| model.queue_of(TenantId::DEFAULT, Attributes::default(), &[0, 1, 2], 1.0));
+    model.run(3 * MINUTE);
+    let leaders = queues.iter().flat_map(|queue| model.leaders_of(*queue));
+    assert_eq!(BTreeSet::from_iter(leaders).len(), 9);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_queue_keeps_its_width_longer_each_time_it_has_narrowed_too_early() {
+    let mut model = Model::new(3);
+    let queue = model.queue(0, 0.0);
+    let mut rounds_by_hour = Vec::new();
+    for _hour in 0..3 {
+        let mut rounds = 0;
+        for _burst in 0..4 {
+            model.set_cores(queue, 0.9);
+            rounds += model.run(MINUTE).len();
+            model.set_cores(queue, 0.0);
+            rounds += model.run(14 * MINUTE).len();
+        }
+        rounds_by_hour.push(rounds);
+    }
+    assert_eq!(rounds_by_hour, [4, 0, 0]);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_busy_queue_leaves_the_partition_that_took_its_late_copies() {
+    let mut model = Model::new(3);
+    let queue = model.queue(0, 0.5);
+    let partition = PartitionId(1);
+    model.apply(AcceptTransfers { queue, partition }.into());
+    assert_eq!(model.run(MINUTE).len(), 1);
+    assert_eq!(
+        model
+            .metadata
+            .queue(queue)
+            .unwrap()
+            .descriptor
+            .visited()
+            .count(),
+        1
+    );
+
+    model.apply(AcceptTransfers { queue, partition }.into());
+    assert!(model.run(QUIET_TIME - 2 * MINUTE).is_empty());
+    assert_eq!(model.run(2 * MINUTE).len(), 1);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_queue_stays_where_its_skipped_copies_are_counted() {
+    let mut model = Model::new(6);
+    model.queue_of(TenantId::DEFAULT, fixed_width(1), &[0], 0.9);
+    let counted = model.queue(0, 0.1);
+    model.with_statistics.insert(counted);
+    assert!(model.run(2 * MINUTE).is_empty());
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn queues_even_out_and_then_stay_although_small_entries_fill_every_cpu() {
+    let mut model = Model::new(9);
+    model.commit_seconds = 0.0;
+    model.other_cores = 1.0;
+    for number in 0..64 {
+        model.queue(number % 3, 0.1);
+    }
+    assert!(model.imbalance() > 1.4);
+    model.run(3 * MINUTE);
+    assert!(model.imbalance() < 1.2, "{}", model.imbalance());
+    model.run(QUIET_TIME + MINUTE);
+    assert!(model.run(3 * QUIET_TIME).is_empty());
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_queue_that_is_heavy_enough_to_widen_does_not_narrow() {
+    let mut model = Model::new(3);
+    model.commit_seconds = 0.0;
+    for _ in 0..15 {
+        model.queue_of(TenantId::DEFAULT, Attributes::default(), &[0, 1, 2], 0.2);
+    }
+    assert!(model.run(2 * QUIET_TIME).is_empty());
+}
