@@ -172,7 +172,7 @@ class Hikyaku(Cluster):
         except OSError:
             return False
 
-    def call(self, action: str, parameters: dict[str, str | list[str]]) -> str:
+    def call(self, action: str, parameters: dict[str, str | list[str] | dict[str, str]]) -> str:
         headers = {"content-type": "application/x-amz-json-1.0", "x-amz-target": f"AmazonSQS.{action}"}
         status, body = self.request("POST", "/", json.dumps(parameters), headers)
         if status != 200:

@@ -69,6 +69,8 @@ class Run:
     json_bodies: bool
     warm_up_seconds: int
     seconds: int
+    # They share the connections and the CPUs.
+    generators: int = GENERATORS
 
 
 @dataclass(frozen=True)
@@ -125,7 +127,7 @@ class LoadGenerator:
     def __init__(self, stack: ExitStack, command: Command, run: Run) -> None:
         limit_seconds = run.warm_up_seconds + run.seconds + OVERRUN_SECONDS
         command = [*command, *load_flags(run), "--warm-up", str(run.warm_up_seconds), "--seconds", str(limit_seconds)]
-        threads = math.ceil(len(os.sched_getaffinity(0)) / GENERATORS)
+        threads = math.ceil(len(os.sched_getaffinity(0)) / run.generators)
         self.process = stack.enter_context(spawn(command, subprocess.PIPE, {"TOKIO_WORKER_THREADS": str(threads)}))
         self.lines = stack.enter_context(closing(read_lines(self.process, limit_seconds, last="}\n")))
 
@@ -148,7 +150,7 @@ class LoadGenerator:
 
 def load_flags(run: Run) -> list[str]:
     load = run.load
-    connections = math.ceil(run.connections / GENERATORS)
+    connections = math.ceil(run.connections / run.generators)
     flags = f"--json --body-bytes {load.body_bytes} --batch {load.batch} {load.flags}"
     flags += " --body-format json --attributes 2" if run.json_bodies else ""
     flags += f" --queues {load.subscriptions}" if load.kind == "fan-out" else ""
@@ -156,8 +158,8 @@ def load_flags(run: Run) -> list[str]:
         # A consumer makes two calls per message. The constant backlog keeps producers from outpacing consumers.
         producers = math.ceil(connections / 3)
         flags += f" --producers {producers} --consumers {2 * producers}"
-        # The generator lets only a tenth of the backlog be in progress.
-        flags += f" --keep-depth --preload {10 * connections * load.batch}"
+        # The generator lets only a tenth of the backlog be in progress. It cannot keep the depth behind a topic.
+        flags += "" if "--topic" in load.flags else f" --keep-depth --preload {10 * connections * load.batch}"
     else:
         flags += f" --phase sends --producers {connections} --consumers 1"
     return flags.split()
