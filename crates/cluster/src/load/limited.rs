@@ -61,7 +61,10 @@ pub fn limited_queues(
 fn remedy(record: &QueueRecord, nodes: usize) -> &'static str {
     let is_topic = record.role() == QueueRole::Topic;
     match record.descriptor.kind {
-        _ if nodes == 1 => "give the node more CPU or a faster disk, or add nodes",
+        _ if nodes == 1 && record.spreads_automatically() => {
+            "give the node more CPU or a faster disk, or add nodes"
+        }
+        _ if nodes == 1 => "give the node more CPU or a faster disk",
         QueueKind::Fifo { .. } if is_topic => {
             "create a topic with `FifoThroughputScope=MessageGroup` in its place"
         }
@@ -77,11 +80,9 @@ fn remedy(record: &QueueRecord, nodes: usize) -> &'static str {
         QueueKind::Standard if record.spreads_automatically() => {
             "it widens by itself while all nodes run and one is quieter; otherwise add nodes, and check `cluster.grow_queues`"
         }
-        QueueKind::Standard if record.settings.spread_width > 0 => {
-            "raise or remove its `Hikyaku.Spread`"
+        QueueKind::Standard if record.options().priorities => {
+            "set its `Hikyaku.Spread` above 1 if priorities within each partition suffice"
         }
-        QueueKind::Standard => {
-            "its priorities keep it on one partition; set `Hikyaku.Spread` if priorities within each partition suffice"
-        }
+        QueueKind::Standard => "raise or remove its `Hikyaku.Spread`",
     }
 }

@@ -43,7 +43,7 @@ const QUIETER_AFTER_MOVE: f64 = 0.95;
 const LED_WORK_AFTER_MOVE: f64 = 0.8;
 
 /// A move must lower the sum of squares by this multiple of the moved work times the source's work. The new replicas' nodes
-/// are then about 2.5 % quieter than the former ones, so the noise of the reports alone causes no move.
+/// are then at least 2.5 % quieter than the former ones, so the noise of the reports alone causes no move.
 const SQUARES_GAIN_MIN: f64 = 0.2;
 
 /// A queue with a smaller share of its partition's work is not worth a move.
