@@ -16,8 +16,8 @@ BATCH = 10
 # The longest life of a load generator.
 LOAD_SECONDS_MAX = 1_800
 
-WARM_UP_SECONDS = 5
-# Longer than the cluster needs to notice load and to act on it.
+POLL_SECONDS = 5
+# Longer than the cluster needs to notice load and to act on it, and than a new cluster waits before it balances its leaders.
 STEADY_AFTER_SECONDS = 35
 STEADY_TIMEOUT_SECONDS = 300
 
@@ -79,7 +79,6 @@ class RunningLoad:
 
     def __init__(self, stack: ExitStack, cluster: GrowingCluster, load: ScaledLoad, connections: int) -> None:
         self.cluster = cluster
-        self.load = load
         busy = BusyLoad("round trip", body_bytes=BODY_BYTES, batch=BATCH, flags=load.flags)
         run = Run(busy, connections, json_bodies=False, warm_up_seconds=0, seconds=LOAD_SECONDS_MAX, generators=1)
         self.generator = LoadGenerator(stack, [cluster.tools.hikyaku, "bench", *cluster.client_flags()], run)
@@ -112,14 +111,13 @@ class RunningLoad:
 
 
 def await_steady_placement(loads: Sequence[RunningLoad]) -> None:
-    quiet_seconds = STEADY_AFTER_SECONDS if any(load.load.follows_load for load in loads) else WARM_UP_SECONDS
     deadline = time.monotonic() + STEADY_TIMEOUT_SECONDS
     changes = [load.cluster.placement_changes() for load in loads]
     changed_at = time.monotonic()
-    while time.monotonic() < changed_at + quiet_seconds:
+    while time.monotonic() < changed_at + STEADY_AFTER_SECONDS:
         if time.monotonic() > deadline:
             raise BenchmarkError(f"the placement still changes after {STEADY_TIMEOUT_SECONDS} s of a steady load")
-        time.sleep(WARM_UP_SECONDS)
+        time.sleep(POLL_SECONDS)
         if (latest := [load.cluster.placement_changes() for load in loads]) != changes:
             changes = latest
             changed_at = time.monotonic()
