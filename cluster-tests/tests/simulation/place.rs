@@ -45,6 +45,9 @@ const HEARS_WITHIN: Duration = Duration::from_secs(12);
 /// How long after their correction a new leader may still act on the wrong clocks.
 const READS_CLOCKS_WITHIN: Duration = Duration::from_secs(2);
 
+/// How long a stopped group may need for a new leader after its last fault has ended.
+const SECOND_OUTAGE_ENDS_WITHIN: Duration = Duration::from_secs(4);
+
 /// What a full disk has left, in bytes.
 const LEFT_ON_A_FULL_DISK: u64 = 10_000;
 
@@ -86,6 +89,11 @@ pub struct Place {
     before_damage: BTreeMap<&'static str, SimDisk>,
     /// How far `BootClocks` has set all clocks ahead.
     boot_ahead_ms: i64,
+    /// When `BootClocks` has restarted all nodes.
+    booted_at: Option<Duration>,
+    /// Whether a process has ended after that, in a cluster with fewer than three replicas. One fault can then have kept the
+    /// correction of the clocks out of a log, and log time need not count the group's second outage.
+    may_skip_second_outage: bool,
     /// Whether `MajorityDamage` has affected a majority since this was last asked.
     has_new_damage: bool,
     /// The disks that hang, by server.
@@ -119,6 +127,8 @@ impl Place {
             before_loss: None,
             before_damage: BTreeMap::new(),
             boot_ahead_ms: 0,
+            booted_at: None,
+            may_skip_second_outage: false,
             has_new_damage: false,
             hangs: BTreeMap::new(),
             failed_disks: BTreeSet::new(),
@@ -195,6 +205,14 @@ impl Place {
         let disk = machine.disk();
         println!("fault {now:?} {server} {change:?}");
         self.note_disruption(sim, server, change);
+        if self.may_skip_second_outage {
+            // This change may be the one that ends the outage.
+            let until = self
+                .slept
+                .counted_from()
+                .max(now + SECOND_OUTAGE_ENDS_WITHIN);
+            self.slept.set_apparent_outage(until);
+        }
         if let Change::Begins(fault) = change {
             self.recorded_faults.insert(fault);
         }
@@ -258,6 +276,7 @@ impl Place {
                 if !replicas::holds_outages(&self.all(), &self.site) {
                     return false;
                 }
+                self.booted_at = Some(now);
                 self.boot_ahead_ms = one_of(&mut self.rng, BOOT_AHEAD_MS);
                 self.jump_all_clocks(sim, self.boot_ahead_ms);
                 // Its end is not known yet.
@@ -440,6 +459,8 @@ impl Place {
         // A router does not keep the cluster's time.
         if !self.machines[server].is_router() {
             self.memory.killed(server, now);
+            self.may_skip_second_outage |= self.site.topology.replication < 3
+                && self.booted_at.is_some_and(|booted_at| booted_at < now);
         }
         let at_us = now.as_micros() as u64;
         self.gone.push(Mark::NodeGone { at_us });

@@ -47,6 +47,10 @@ pub fn site(seed: u64, topology: Topology) -> Site {
             .then(|| Duration::from_millis(rng.random_range(FINALIZE_MS)));
     }
     site.spread_changes.is_enabled = rng.random_bool(SPREAD_CHANGES_SHARE);
+    println!(
+        "settings spread_changes: {}",
+        site.spread_changes.is_enabled
+    );
     let config = &site.config;
     println!("settings {:?}", config.cluster);
     println!("settings {:?}", config.limits);
