@@ -131,6 +131,12 @@ impl ClusterLoad {
         self.cpu_share(node).unwrap_or(0.0) / CPU_SHARE_MAX
     }
 
+    /// Whether a node uses at least one whole core, which is about the most that one partition can use.
+    pub(super) fn uses_a_core(&self, node: u64) -> bool {
+        let cpu = self.nodes.get(&node).copied().flatten();
+        cpu.is_some_and(|cpu| cpu.used_millicores >= 1_000)
+    }
+
     /// The highest pressure of a partition and of the CPUs of its nodes. From 1 on, the partition is overloaded.
     pub(super) fn pressure_on(&self, partition: &Partition) -> f64 {
         let nodes = partition.weights();

@@ -78,7 +78,7 @@ fn remedy(record: &QueueRecord, nodes: usize) -> &'static str {
             "a FIFO queue keeps the partitions of its creation; create a new queue in its place"
         }
         QueueKind::Standard if record.spreads_automatically() => {
-            "it widens by itself while all nodes run and one is quieter; otherwise add nodes, and check `cluster.grow_queues`"
+            "it widens by itself while all nodes run and one is quieter, or after up to 20 minutes if its tenant has caused many changes; otherwise add nodes, and check `cluster.grow_queues`"
         }
         QueueKind::Standard if record.options().priorities => {
             "set its `Hikyaku.Spread` above 1 if priorities within each partition suffice"

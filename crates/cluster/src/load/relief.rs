@@ -13,7 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::{
-    ClusterState, Feature, Mobility, NodeState, QueueRecord, SPREAD_MAX, TenantId,
+    ClusterState, Feature, Mobility, NodeState, QueueRecord, SPREAD_MAX, TenantId, row_of,
 };
 use hikyaku_queue::{PartitionId, QueueId};
 
@@ -166,9 +166,7 @@ impl Draft<'_> {
     }
 
     fn split_partitions(&mut self, source: &Source) -> bool {
-        let cpu = self.load.nodes[&source.node];
-        let uses_a_core = cpu.is_some_and(|cpu| cpu.used_millicores >= 1_000);
-        if !uses_a_core || self.load.cpu_pressure(source.node) >= 1.0 {
+        if !self.load.uses_a_core(source.node) || self.load.cpu_pressure(source.node) >= 1.0 {
             return false;
         }
         let mut has_changed = false;
@@ -235,7 +233,8 @@ impl Draft<'_> {
         }
     }
 
-    /// Doubles a spread with the first of these partitions whose leaders it lacks.
+    /// Doubles a spread with the first of these partitions whose leaders it lacks, or with those leaders' partitions in the
+    /// row of its home. A row distributes its followers evenly, and a topic usually shares it with its queues.
     ///
     /// It takes all of them if few would remain, which saves a further change. Each added partition replaces one whose
     /// leader has another partition of the queue, as after the cluster has changed its size.
@@ -249,6 +248,13 @@ impl Draft<'_> {
         added.retain(|id| !leaders.contains(&self.leader_of(*id)));
         if added.len() > 2 * leaders.len() {
             added.truncate(leaders.len());
+        }
+        let mut row = row_of(self.state, current[0]);
+        row.retain(|id| self.has_room_for(record.tenant, &self.load.partitions[id]));
+        for id in &mut added {
+            let leader = self.leader_of(*id);
+            let in_row = row.iter().find(|other| self.leader_of(**other) == leader);
+            *id = *in_row.unwrap_or(id);
         }
         let mut replaceable = match record.mobility() {
             Mobility::KeepsHome | Mobility::Free => added.len(),
@@ -420,6 +426,22 @@ impl<'a> Draft<'a> {
         leaders
             .sort_by(|(one, _), (other, _)| self.node_work[one].total_cmp(&self.node_work[other]));
         leaders.into_iter().map(|(_, (id, _))| id).collect()
+    }
+
+    /// Whether a tenant's queue may widen to a partition.
+    ///
+    /// A leader that is short of CPU with less than one core gains nothing from a second partition. So its overloaded
+    /// partition still has room, unless the queue's commands would delay those of another tenant there.
+    fn has_room_for(&self, tenant: TenantId, partition: &Partition) -> bool {
+        let leader = partition.leader;
+        let lacks_only_cpu =
+            self.load.cpu_pressure(leader) >= 1.0 && !self.load.uses_a_core(leader);
+        let mut records = partition
+            .queues
+            .iter()
+            .filter_map(|part| self.state.queue(part.queue));
+        partition.pressure() < 1.0
+            || (lacks_only_cpu && records.all(|record| record.tenant == tenant))
     }
 
     /// The partition with the least work among the others of the same leader.

@@ -37,7 +37,8 @@ struct Model {
     /// The visible messages of each queue, over all its partitions.
     backlogs: BTreeMap<QueueId, u64>,
     with_statistics: BTreeSet<QueueId>,
-    cores: u64,
+    /// The CPU limit of each node.
+    millicores: u64,
     /// The cores that every node uses for something else.
     other_cores: f64,
     commit_seconds: f64,
@@ -62,7 +63,7 @@ impl Model {
             demand: BTreeMap::new(),
             backlogs: BTreeMap::new(),
             with_statistics: BTreeSet::new(),
-            cores: 1,
+            millicores: 1_000,
             other_cores: 0.0,
             commit_seconds: 0.001,
             silent: None,
@@ -191,12 +192,13 @@ impl Model {
         let work = ClusterLoad::new(reports.clone(), self.metadata.groups()).node_work();
         // Clients wait for their responses, so the busiest node slows all of them.
         let most_cores = work.values().copied().fold(0.0, f64::max) / CORE_WORK;
-        let speed = (self.cores as f64 / most_cores).min(1.0);
+        let limit = self.millicores as f64 / 1_000.0;
+        let speed = (limit / most_cores).min(1.0);
         for (node, report) in &mut reports {
-            let cores = (speed * work[node] / CORE_WORK + self.other_cores).min(self.cores as f64);
+            let cores = (speed * work[node] / CORE_WORK + self.other_cores).min(limit);
             report.cpu = Some(wire::CpuUse {
                 used_millicores: (cores * 1_000.0) as u64,
-                limit_millicores: self.cores * 1_000,
+                limit_millicores: self.millicores,
             });
         }
         reports.retain(|node, _| self.silent != Some(*node));
@@ -280,6 +282,49 @@ async fn an_overloaded_queue_gets_one_partition_per_node_and_then_stays() {
         assert_eq!(model.spread(queue).len() as u64, nodes);
         assert_eq!(model.leaders_of(queue).len() as u64, nodes);
         assert!(model.run(2 * QUIET_TIME).is_empty());
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_overloaded_queue_widens_within_the_row_of_its_home() {
+    for home in [0, 7, 12] {
+        let mut model = Model::new(9);
+        model.commit_seconds = 0.0;
+        let queue = model.queue(home, 100.0);
+        model.run(2 * MINUTE);
+        // The first leaders of a row are not all different yet.
+        let row = (0..PARTITIONS).filter(|id| id / 9 == home / 9);
+        let row_leaders = row.map(|id| model.leaders[&GroupKey::Partition(PartitionId(id))]);
+        let spread = model.spread(queue);
+        let in_row = spread.iter().filter(|id| id.0 / 9 == home / 9);
+        assert_eq!(spread.len(), 9);
+        assert_eq!(in_row.count(), BTreeSet::from_iter(row_leaders).len());
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_queue_widens_to_an_overloaded_partition_only_if_its_own_tenant_fills_a_small_node_there()
+{
+    for (is_own, is_shared) in [(true, true), (false, false)] {
+        let mut model = Model::new(3);
+        model.commit_seconds = 1.0;
+        model.millicores = 500;
+        model.other_cores = 0.5;
+        let other = TenantId::parse("111111111111").unwrap();
+        let name = "other".to_owned();
+        model.apply(
+            CreateTenant {
+                tenant: other,
+                name,
+            }
+            .into(),
+        );
+        let owner = if is_own { TenantId::DEFAULT } else { other };
+        model.queue_of(owner, fixed_width(1), &[1], 0.2);
+        let queue = model.queue(0, 2.0);
+        model.run(2 * MINUTE);
+        assert_eq!(model.leaders_of(queue).len(), 3);
+        assert_eq!(model.spread(queue).contains(&PartitionId(1)), is_shared);
     }
 }
 
@@ -395,7 +440,7 @@ async fn a_spread_from_an_earlier_release_shrinks_to_the_size_of_the_cluster() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_leader_with_spare_cores_gets_a_second_partition_and_no_third() {
     let mut model = Model::new(3);
-    model.cores = 16;
+    model.millicores = 16_000;
     model.commit_seconds = 0.05;
     let queue = model.queue(0, 6.0);
     model.run(2 * QUIET_TIME);

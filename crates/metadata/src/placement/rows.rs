@@ -20,6 +20,17 @@ pub const QUEUES_PER_PARTITION: usize = 32;
 /// partitions to hand to the nodes that join it.
 const FILLED_TOGETHER_MIN: u32 = 3;
 
+/// The partitions in the same row as this one. There are none at format levels that place queues by their ids.
+pub fn row_of(state: &ClusterState, partition: PartitionId) -> Vec<PartitionId> {
+    let Some(rows) = Rows::of(state) else {
+        return Vec::new();
+    };
+    let partitions = rows.partitions();
+    partitions
+        .filter(|other| rows.row(*other) == rows.row(partition))
+        .collect()
+}
+
 /// The rows of a cluster, as its nodes are now.
 #[derive(Clone, Copy)]
 pub(crate) struct Rows<'a> {
