@@ -122,6 +122,9 @@ pub struct SavedTimer {
     pub due_at_ms: u64,
     #[prost(uint64, optional, tag = "5")]
     pub last_tick_ms: ::core::option::Option<u64>,
+    /// The length of the outage that the cluster still held at the backup, if the schedule was written during that hold.
+    #[prost(uint64, tag = "6")]
+    pub held_outage_ms: u64,
 }
 /// The bodies of one pack, in order.
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]

@@ -163,6 +163,12 @@ const CASES: &[Case] = cases! {
         scenarios::restart_clocks::schedules_during_the_hold;
     "long::scenario_schedules_created_under_wrong_clocks_skip_no_tick" =>
         scenarios::restart_clocks::schedules_before_a_correction;
+    "long::scenario_schedules_backed_up_during_a_hold_of_wrong_clocks_skip_no_tick" =>
+        scenarios::restored_schedules::from_wrong_clocks;
+    "long::scenario_schedules_backed_up_during_a_real_held_outage_fire_no_past_tick" =>
+        scenarios::restored_schedules::from_a_real_outage;
+    "long::scenario_schedules_backed_up_after_firing_early_fire_again" =>
+        scenarios::restored_schedules::from_an_accepted_jump;
     "long::scenario_a_step_of_the_clocks_before_a_restart_is_no_outage" =>
         scenarios::restart_clocks::a_step_before_a_restart;
     "long::scenario_a_cluster_that_is_to_encrypt_stores_no_plaintext" =>

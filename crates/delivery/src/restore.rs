@@ -10,10 +10,11 @@ use futures_util::future::try_join_all;
 use hikyaku_cluster::extension::{SENT_AT_BYTES, stamp, unstamp};
 use hikyaku_cluster::{CallError, KeyError, Node, SuppliedKeys, is_ciphertext};
 use hikyaku_metadata::{KeyRing, MergeKeyRing, QueueRecord, TenantId};
-use hikyaku_queue::{Feature, TimerCondition};
+use hikyaku_queue::{Feature, RestoredTimes, TimerCondition, TimerQuery};
 use hikyaku_queue::{Item, MessageState, Name, PartitionId, PutTimer, RestoredAs, RestoredMessage};
 use hikyaku_scheduler::schedule::Schedule;
 
+use crate::commands::timers::read_timer_page;
 use crate::firing::tick::tick_or_removal;
 use crate::topics::render::render;
 use crate::topics::restored::describe;
@@ -45,15 +46,28 @@ pub enum IncomingKind {
     History(u64),
     /// An outbox item, with the `SequenceNumber` of its publish.
     Item(Item, u64),
-    /// A schedule. Its size is set from its body.
-    Timer(PutTimer),
+    /// A schedule.
+    Timer {
+        /// Its size is set from its body.
+        put: PutTimer,
+        /// See [`RestoredTimes::held_outage_ms`].
+        held_outage_ms: u64,
+    },
 }
 
 /// What an [`Incoming`] becomes in this cluster.
 enum Decoded {
     /// With its time of sending.
     Message(RestoredMessage, u64),
-    Timer(PutTimer),
+    Timer(DecodedTimer),
+}
+
+/// A schedule of a backup.
+struct DecodedTimer {
+    put: PutTimer,
+    /// `None` if this release cannot read the definition.
+    schedule: Option<Box<Schedule>>,
+    held_outage_ms: u64,
 }
 
 /// Why messages were not restored.
@@ -118,9 +132,9 @@ pub async fn restore_messages(
         let sealed = node.seal(queue.tenant, body.into()).await;
         let body = sealed.map_err(|error| RestoreMessagesError::Unavailable(error.to_string()))?;
         match decoded {
-            Decoded::Timer(put) => {
-                let partition = queue.timer_partition(&put.key);
-                timers.entry(partition).or_default().push((put, body));
+            Decoded::Timer(timer) => {
+                let partition = queue.timer_partition(&timer.put.key);
+                timers.entry(partition).or_default().push((timer, body));
             }
             Decoded::Message(restored, sent_at_ms) => {
                 let partition = match queue.is_fifo() {
@@ -136,8 +150,60 @@ pub async fn restore_messages(
     let parts = parts.into_iter();
     try_join_all(parts.map(|(to, part)| node.restore_into(queue, to, part))).await?;
     let timers = timers.into_iter();
-    try_join_all(timers.map(|(to, part)| node.restore_timers(queue, to, part))).await?;
+    try_join_all(timers.map(|(to, part)| restore_timers(node, queue, to, part))).await?;
     Ok(skipped)
+}
+
+/// Adds schedules to one partition. Their dates are compared with the partition's time, because this node's clock may be wrong.
+async fn restore_timers(
+    node: &Node,
+    group: &QueueRecord,
+    partition: PartitionId,
+    timers: Vec<(DecodedTimer, Bytes)>,
+) -> Result<(), CallError> {
+    let no_timer = TimerQuery::Key(String::new());
+    let now_ms = read_timer_page(node, group, partition, &no_timer)
+        .await?
+        .day_ms;
+    let wall_ms = node.clock().wall_ms();
+    let mut puts = Vec::new();
+    for (mut timer, body) in timers {
+        if let Some(schedule) = &timer.schedule {
+            let times = RestoredTimes {
+                written_ms: schedule.modified_ms,
+                held_outage_ms: timer.held_outage_ms,
+                now_ms,
+                wall_ms,
+            };
+            correct_next_tick(node, group, schedule, times, &mut timer.put);
+        }
+        puts.push((timer.put, body));
+        tokio::task::consume_budget().await;
+    }
+    node.restore_timers(group, partition, puts).await
+}
+
+/// Replaces a next tick that the backup's cluster has computed or postponed with clocks that were ahead.
+fn correct_next_tick(
+    node: &Node,
+    group: &QueueRecord,
+    schedule: &Schedule,
+    times: RestoredTimes,
+    put: &mut PutTimer,
+) {
+    let start_ms = put.restored_start_ms(times);
+    let arn = schedule.arn(&group.tenant.to_string(), group.own_name(), &put.key);
+    let Ok(timetable) = schedule.timetable(&arn) else {
+        return;
+    };
+    if let Some(start_ms) = start_ms {
+        let first = timetable.first(start_ms, put.last_tick_ms);
+        put.next = tick_or_removal(node, schedule, true, first);
+    } else if let Some(next) = put.next.as_mut().filter(|next| !next.is_removal())
+        && let Some(planned) = timetable.at(next.at_ms)
+    {
+        next.due_ms = next.due_ms.min(planned.due_ms);
+    }
 }
 
 /// Records that a backup has plaintext of a tenant that encrypts here, so that no erasure is claimed for it.
@@ -182,18 +248,27 @@ async fn decode_incoming(
             let decoded = describe(body.into(), queue, redriven);
             (decoded, RestoredAs::Waiting(state), sent_at_ms)
         }
-        IncomingKind::Timer(mut put) => {
+        IncomingKind::Timer {
+            mut put,
+            held_outage_ms,
+        } => {
             put.size_bytes = u32::try_from(put.key.len() + body.len()).unwrap_or(u32::MAX);
             if node.catalogue().formats().supports(Feature::TimerEndings) {
                 put.condition = TimerCondition::Vacant;
             }
+            let schedule = Schedule::decode(&body).ok();
             // The restore may have disabled it, or an earlier release may have left it without a removal.
             if (!put.is_enabled || put.next.is_none())
-                && let Ok(schedule) = Schedule::decode(&body)
+                && let Some(schedule) = &schedule
             {
-                put.next = tick_or_removal(node, &schedule, put.is_enabled, None).or(put.next);
+                put.next = tick_or_removal(node, schedule, put.is_enabled, None).or(put.next);
             }
-            return Ok((Decoded::Timer(put), body.into()));
+            let timer = DecodedTimer {
+                put,
+                schedule: schedule.map(Box::new),
+                held_outage_ms,
+            };
+            return Ok((Decoded::Timer(timer), body.into()));
         }
         IncomingKind::History(at_ms) => {
             let decoded = describe(body.into(), queue, None);

@@ -85,7 +85,7 @@ pub use slice::backlogs::GroupBacklog;
 pub use slice::counts::{Counts, QuietCounts};
 pub use slice::peek::{BlockedGroup, Look, PeekFilter, PeekPage, Peeked, Place, WaitsFor};
 pub use timer::{
-    AfterTick, PutTimer, PutTimers, Tick, TickGuard, Timer, TimerCondition, TimerError, TimerPage,
-    TimerQuery,
+    AfterTick, PutTimer, PutTimers, RestoredTimes, Tick, TickGuard, Timer, TimerCondition,
+    TimerError, TimerPage, TimerQuery,
 };
 pub use turn::{LimitUsage, TURN_MS, TurnCommand, TurnStatus};

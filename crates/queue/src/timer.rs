@@ -23,6 +23,9 @@ const CLOCK_ERROR_MS_MAX: u64 = 1 << 45;
 /// A [`Tick::correction`] is scheduled at this time plus the error of the clocks.
 const CORRECTION_MS: u64 = UNKNOWN_TICK_MS - CLOCK_ERROR_MS_MAX - 1;
 
+/// After a shorter step back, keyed timers wait for the time of their next tick, so that none fires twice. In ms.
+pub(crate) const TICK_WAIT_MS_MAX: u64 = 15 * 60 * 1_000;
+
 /// Joins `is_enabled` in a timer's encoding if the number of skipped ticks follows.
 const HAS_SKIPPED: u8 = 2;
 
@@ -79,6 +82,19 @@ pub struct PutTimer {
     pub next: Option<Tick>,
     /// For a restore. A replaced timer keeps its own if that is later.
     pub last_tick_ms: Option<u64>,
+}
+
+/// What shows whether a timer of a backup has its ticks from wrong clocks.
+#[derive(Debug, Clone, Copy)]
+pub struct RestoredTimes {
+    /// The date of its definition.
+    pub written_ms: u64,
+    /// The length of the outage that its partition held from that writing until the backup, or 0.
+    pub held_outage_ms: u64,
+    /// The effective time of the partition that restores it.
+    pub now_ms: u64,
+    /// The wall clock of the restoring node. A date is in the future only if it is ahead of this and of `now_ms`.
+    pub wall_ms: u64,
 }
 
 /// The precondition of a put or delete.
@@ -214,6 +230,41 @@ impl Timer {
     /// What a tombstone keeps of its definition, in the place of its last tick.
     pub fn digest(&self) -> Option<u64> {
         self.last_tick_ms.filter(|_| self.is_tombstone())
+    }
+}
+
+impl PutTimer {
+    /// Forgets a last tick in the future, and returns the time from which the ticks of a restored timer must be computed again.
+    ///
+    /// `None` unless clocks that were ahead have written or fired the timer. Its original partition computes the ticks
+    /// again when those clocks are corrected, but a backup can precede that.
+    pub fn restored_start_ms(&mut self, times: RestoredTimes) -> Option<u64> {
+        let now_ms = times.now_ms;
+        let latest_ms = now_ms.max(times.wall_ms);
+        let future_tick = self
+            .last_tick_ms
+            .take_if(|tick_ms| *tick_ms > latest_ms.saturating_add(TICK_WAIT_MS_MAX));
+        if !self.is_enabled {
+            return None;
+        }
+        // Releases before 0.28.0 saved a correction as never due.
+        let corrected_ms = self.next.and_then(|tick| {
+            let due_ms = tick.due_ms.min(now_ms);
+            Tick { due_ms, ..tick }.corrected_start_ms(times.written_ms)
+        });
+        if corrected_ms.is_some() {
+            return corrected_ms;
+        }
+        if times.written_ms > latest_ms.saturating_add(STEP_MS_MAX) {
+            return Some(
+                times
+                    .written_ms
+                    .saturating_sub(times.held_outage_ms)
+                    .min(now_ms),
+            );
+        }
+        let is_unknown = self.next.is_some_and(|tick| tick.at_ms == UNKNOWN_TICK_MS);
+        (future_tick.is_some() || is_unknown).then_some(now_ms)
     }
 }
 

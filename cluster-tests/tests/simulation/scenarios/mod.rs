@@ -27,5 +27,6 @@ pub mod power;
 pub mod recovery;
 pub mod relay;
 pub mod restart_clocks;
+pub mod restored_schedules;
 pub mod slowness;
 pub mod web_identity;

@@ -17,8 +17,8 @@ use crate::runner::Outcome;
 use crate::site::Topology;
 
 /// Longer than histories and archives are kept.
-const JUMP: Duration = Duration::from_hours(33);
-const JUMP_MS: i64 = JUMP.as_millis() as i64;
+pub(super) const JUMP: Duration = Duration::from_hours(33);
+pub(super) const JUMP_MS: i64 = JUMP.as_millis() as i64;
 
 /// All nodes boot with clocks that are ahead, and then with clocks that are behind. The clocks are soon corrected.
 pub fn wrong_at_boot(seed: u64) -> Outcome {
@@ -127,7 +127,7 @@ pub fn a_step_before_a_restart(seed: u64) -> Outcome {
     cluster.finish()
 }
 
-fn restart_all(cluster: &mut Driver, meanwhile: impl FnOnce(&Driver)) {
+pub(super) fn restart_all(cluster: &mut Driver, meanwhile: impl FnOnce(&Driver)) {
     let machines = cluster.running();
     for machine in &machines {
         cluster.kill(*machine);
@@ -139,13 +139,13 @@ fn restart_all(cluster: &mut Driver, meanwhile: impl FnOnce(&Driver)) {
 }
 
 /// The router's clock stays right, because it checks the dates of the clients' signatures.
-fn jump_all(cluster: &Driver, by_ms: i64) {
+pub(super) fn jump_all(cluster: &Driver, by_ms: i64) {
     for node in 1..=3 {
         cluster.jump_clock(node, by_ms);
     }
 }
 
-fn expect_hold(cluster: &mut Driver) {
+pub(super) fn expect_hold(cluster: &mut Driver) {
     cluster.expect_condition(&cluster.running(), ConditionKind::TimeUncertain, EVENTUALLY);
 }
 

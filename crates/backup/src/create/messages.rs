@@ -62,18 +62,18 @@ pub(super) fn saved_item(state: &Partition, queue: QueueId, item: &Item) -> wire
     saved_message(queue, item.body(), Kind::Item(saved))
 }
 
-pub(super) fn saved_timer((group, timer): &(QueueId, Timer)) -> wire::SavedMessage {
+pub(super) fn saved_timer(state: &Partition, group: QueueId, timer: &Timer) -> wire::SavedMessage {
+    let outage = state.held_outage();
+    let outage = outage.filter(|outage| timer.version.index >= outage.first_index);
     let saved = wire::SavedTimer {
         key: timer.key.to_string(),
         is_enabled: timer.is_enabled,
         next_tick_ms: timer.next.map(|tick| tick.at_ms),
-        due_at_ms: timer.next.map_or(0, |tick| match tick.is_removal() {
-            true => tick.due_ms,
-            false => tick.due_ms.max(tick.at_ms),
-        }),
+        due_at_ms: timer.next.map_or(0, |tick| tick.due_ms),
         last_tick_ms: timer.last_tick_ms,
+        held_outage_ms: outage.map_or(0, |outage| outage.length_ms),
     };
-    saved_message(*group, timer.version, Kind::Timer(saved))
+    saved_message(group, timer.version, Kind::Timer(saved))
 }
 
 fn saved_message(queue: QueueId, body: Name, kind: Kind) -> wire::SavedMessage {

@@ -50,7 +50,9 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             self.list(
                 SectionKind::Messages,
                 partition,
-                pending.iter().map(saved_timer),
+                pending
+                    .iter()
+                    .map(|(group, timer)| saved_timer(&state, *group, timer)),
                 &bodies,
             )
             .await?;

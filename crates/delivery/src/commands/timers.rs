@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 use futures_util::future::try_join_all;
-use hikyaku_cluster::CallError;
 use hikyaku_cluster::extension::{Request, unexpected, unstamp};
+use hikyaku_cluster::{CallError, Node};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{
@@ -144,16 +144,7 @@ impl Delivery {
         query: &TimerQuery,
         max: usize,
     ) -> Result<TimerList, CallError> {
-        let read_page = |partition| async move {
-            let request =
-                self.node
-                    .request(source, partition, Operation::ReadTimers(query.clone()));
-            match self.node.router().call(&request).await?.reply {
-                Reply::Timers(page) if page.day_ms == 0 => Err(UNAVAILABLE),
-                Reply::Timers(page) => Ok(page),
-                reply => Err(unexpected(&reply)),
-            }
-        };
+        let read_page = |partition| read_timer_page(&self.node, source, partition, query);
         for _ in 0..READ_ATTEMPTS {
             let pages = try_join_all(partitions.iter().copied().map(read_page)).await?;
             let day_ms = pages.first().map_or(0, |page| page.day_ms);
@@ -216,6 +207,21 @@ impl Delivery {
             }
         }
         Ok(stored)
+    }
+}
+
+/// The timers of one partition that a query selects, with the partition's effective time.
+pub(crate) async fn read_timer_page(
+    node: &Node,
+    source: &QueueRecord,
+    partition: PartitionId,
+    query: &TimerQuery,
+) -> Result<TimerPage, CallError> {
+    let request = node.request(source, partition, Operation::ReadTimers(query.clone()));
+    match node.router().call(&request).await?.reply {
+        Reply::Timers(page) if page.day_ms == 0 => Err(UNAVAILABLE),
+        Reply::Timers(page) => Ok(page),
+        reply => Err(unexpected(&reply)),
     }
 }
 

@@ -9,10 +9,7 @@ use crate::format::Feature;
 use crate::held_time::{ClockCorrection, HeldOutage, HeldTime, STEP_MS_MAX, shortest_outage_ms};
 use crate::ids::QueueId;
 use crate::slice::option_state::OptionState;
-use crate::timer::Tick;
-
-/// After a shorter step back, keyed timers wait for the time of their next tick, so that none fires twice. In ms.
-const TICK_WAIT_MS_MAX: u64 = 15 * 60 * 1_000;
+use crate::timer::{TICK_WAIT_MS_MAX, Tick};
 
 /// How long after a correction a put can still carry a tick from the wrong clocks, in ms. It exceeds the deadlines of a read and a put.
 const LATE_PUT_MS_MAX: u64 = 120_000;

@@ -2,7 +2,7 @@
 
 use hikyaku_queue::{
     AfterTick, Emit, Feature, FormatLevel, HeldTime, HoldHead, Operation, PutTimer, PutTimers,
-    QueueKind, Reply, Tick, encode_hold_head, encode_step_head,
+    QueueKind, Reply, RestoredTimes, Tick, encode_hold_head, encode_step_head,
 };
 
 use crate::keyed_timers::{TARGET, emit, items, tick_of, timer_at};
@@ -284,4 +284,74 @@ fn a_correction_that_leaves_a_real_outage_skips_no_tick_of_the_hold() {
     hold_outage(&mut queue, START + MINUTE, HOUR);
     queue.hold(START + 11 * MINUTE, HOUR.cast_signed(), HeldTime::default());
     assert_eq!(corrected_start_ms(&queue, START + DAY), Some(START + HOUR));
+}
+
+/// The times of a timer that was written during the hold of a day's outage, and is restored at the start.
+fn written_at(written_ms: u64) -> RestoredTimes {
+    RestoredTimes {
+        written_ms,
+        held_outage_ms: DAY,
+        now_ms: START,
+        wall_ms: START,
+    }
+}
+
+#[test]
+fn a_restored_timer_keeps_its_ticks_unless_its_dates_are_in_the_future() {
+    let mut saved = PutTimer {
+        last_tick_ms: Some(START + MINUTE),
+        ..timer_at("a", START + 2 * DAY)
+    };
+    assert_eq!(saved.restored_start_ms(written_at(START - HOUR)), None);
+    let from_wrong_clocks = written_at(START - HOUR + DAY);
+    assert_eq!(
+        saved.restored_start_ms(from_wrong_clocks),
+        Some(START - HOUR)
+    );
+    assert_eq!(saved.last_tick_ms, Some(START + MINUTE));
+
+    saved.last_tick_ms = Some(START + DAY);
+    assert_eq!(saved.restored_start_ms(written_at(0)), Some(START));
+    assert_eq!(saved.last_tick_ms, None);
+}
+
+#[test]
+fn a_restored_timer_keeps_its_ticks_if_only_one_of_the_two_times_is_behind() {
+    for (now_ms, wall_ms) in [(START - DAY, START), (START, START - DAY)] {
+        let mut saved = PutTimer {
+            last_tick_ms: Some(START),
+            ..timer_at("a", START + DAY)
+        };
+        let times = RestoredTimes {
+            now_ms,
+            wall_ms,
+            ..written_at(START)
+        };
+        assert_eq!(saved.restored_start_ms(times), None);
+        assert_eq!(saved.last_tick_ms, Some(START));
+    }
+}
+
+#[test]
+fn a_restore_finishes_a_pending_correction_and_ignores_the_real_outage() {
+    let mut queue = queue_at(FormatLevel::LATEST);
+    hold_outage(&mut queue, START - 2 * HOUR, DAY);
+    put_distant_timer(&mut queue, START - 2 * HOUR);
+    hold_outage(&mut queue, START - 2 * HOUR + 1, HOUR);
+    let correction = queue.partition.timer(QUEUE, "a").unwrap().next.unwrap();
+    let times = RestoredTimes {
+        held_outage_ms: HOUR,
+        ..written_at(START - 2 * HOUR + DAY)
+    };
+    // Earlier releases saved it with the second due time.
+    for due_ms in [correction.due_ms, correction.at_ms] {
+        let mut saved = PutTimer {
+            next: Some(Tick {
+                due_ms,
+                ..correction
+            }),
+            ..timer_at("a", 0)
+        };
+        assert_eq!(saved.restored_start_ms(times), Some(START - HOUR));
+    }
 }

@@ -144,8 +144,8 @@ fn incoming(queue: &QueueRecord, batch: wire::RestoredBatch) -> Result<Vec<Incom
     let messages = parts.map(|((number, message), body)| {
         let kind = kind_of(message.kind?)?;
         let fits = match queue.role() {
-            QueueRole::Queue | QueueRole::Buffer => !matches!(kind, IncomingKind::Timer(_)),
-            QueueRole::ScheduleGroup => matches!(kind, IncomingKind::Timer(_)),
+            QueueRole::Queue | QueueRole::Buffer => !matches!(kind, IncomingKind::Timer { .. }),
+            QueueRole::ScheduleGroup => matches!(kind, IncomingKind::Timer { .. }),
             QueueRole::Bus => false,
             QueueRole::Topic => matches!(kind, IncomingKind::History(_)),
         };
@@ -189,18 +189,21 @@ fn kind_of(kind: Kind) -> Option<IncomingKind> {
     Some(match kind {
         Kind::HistoryAtMs(at_ms) => IncomingKind::History(at_ms),
         Kind::Timer(timer) if !(1..=QUEUE_NAME_MAX).contains(&timer.key.len()) => return None,
-        Kind::Timer(timer) => IncomingKind::Timer(PutTimer {
-            key: timer.key,
-            // A repeated request adds nothing.
-            condition: TimerCondition::Absent,
-            size_bytes: 0,
-            is_enabled: timer.is_enabled,
-            next: timer.next_tick_ms.map(|at_ms| Tick {
-                at_ms,
-                due_ms: timer.due_at_ms,
-            }),
-            last_tick_ms: timer.last_tick_ms,
-        }),
+        Kind::Timer(timer) => IncomingKind::Timer {
+            held_outage_ms: timer.held_outage_ms,
+            put: PutTimer {
+                key: timer.key,
+                // A repeated request adds nothing.
+                condition: TimerCondition::Absent,
+                size_bytes: 0,
+                is_enabled: timer.is_enabled,
+                next: timer.next_tick_ms.map(|at_ms| Tick {
+                    at_ms,
+                    due_ms: timer.due_at_ms,
+                }),
+                last_tick_ms: timer.last_tick_ms,
+            },
+        },
         Kind::Item(item) => {
             let purpose = match wire::SavedPurpose::try_from(item.purpose).ok()? {
                 wire::SavedPurpose::Queue => Purpose::Queue,
