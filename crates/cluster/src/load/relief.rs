@@ -75,6 +75,15 @@ struct Source {
     partitions: Vec<PartitionId>,
 }
 
+/// Where a queue may widen.
+#[derive(Clone, Copy)]
+struct Destinations<'a> {
+    /// One partition of each node that is not clearly busier than the source, the quietest node first.
+    candidates: &'a [PartitionId],
+    /// A node with at most this work is quieter than the source.
+    quieter_work: f64,
+}
+
 /// A plan while it is made.
 struct Draft<'a> {
     state: &'a ClusterState,
@@ -158,11 +167,15 @@ impl Draft<'_> {
             *work >= share_min * source_work && self.has_work_in(*queue, &source.partitions)
         });
         queues.sort_by(|(_, one), (_, other)| other.total_cmp(one));
-        let mut quieter = self.destinations(source.node);
-        quieter.retain(|to| self.node_work[&self.leader_of(*to)] <= QUIETER * source_work);
+        let mut candidates = self.destinations(source.node);
+        candidates.retain(|to| QUIETER * self.node_work[&self.leader_of(*to)] <= source_work);
+        let destinations = Destinations {
+            candidates: &candidates,
+            quieter_work: QUIETER * source_work,
+        };
         queues
             .into_iter()
-            .any(|(queue, _)| self.widen(queue, &quieter))
+            .any(|(queue, _)| self.widen(queue, destinations))
     }
 
     fn split_partitions(&mut self, source: &Source) -> bool {
@@ -224,38 +237,30 @@ impl Draft<'_> {
                 continue;
             };
             let spread = &record.descriptor.spread;
-            if messages > BACKLOG_WIDENS * spread.len() as u64
-                && (self.constraints.may_cause)(record.tenant)
-                && self.widen(queue, &self.destinations(self.leader_of(spread[0])))
-            {
+            let is_large = messages > BACKLOG_WIDENS * spread.len() as u64;
+            if !is_large || !(self.constraints.may_cause)(record.tenant) {
+                continue;
+            }
+            let destinations = Destinations {
+                candidates: &self.destinations(self.leader_of(spread[0])),
+                quieter_work: f64::INFINITY,
+            };
+            if self.widen(queue, destinations) {
                 self.relief.causes.insert(record.tenant);
             }
         }
     }
 
-    /// Doubles a spread with the first of these partitions whose leaders it lacks, or with those leaders' partitions in the
-    /// row of its home. A row distributes its followers evenly, and a topic usually shares it with its queues.
+    /// Doubles a spread with the quietest leaders that it lacks.
     ///
-    /// It takes all of them if few would remain, which saves a further change. Each added partition replaces one whose
-    /// leader has another partition of the queue, as after the cluster has changed its size.
-    fn widen(&mut self, queue: QueueId, destinations: &[PartitionId]) -> bool {
+    /// Each added partition replaces one whose leader has another partition of the queue, as after the cluster has changed
+    /// its size.
+    fn widen(&mut self, queue: QueueId, destinations: Destinations<'_>) -> bool {
         let Some(record) = self.changeable(queue) else {
             return false;
         };
         let current = &record.descriptor.spread;
-        let leaders: BTreeSet<u64> = current.iter().map(|id| self.leader_of(*id)).collect();
-        let mut added = destinations.to_vec();
-        added.retain(|id| !leaders.contains(&self.leader_of(*id)));
-        if added.len() > 2 * leaders.len() {
-            added.truncate(leaders.len());
-        }
-        let mut row = row_of(self.state, current[0]);
-        row.retain(|id| self.has_room_for(record.tenant, &self.load.partitions[id]));
-        for id in &mut added {
-            let leader = self.leader_of(*id);
-            let in_row = row.iter().find(|other| self.leader_of(**other) == leader);
-            *id = *in_row.unwrap_or(id);
-        }
+        let added = self.added_partitions(record, destinations);
         let mut replaceable = match record.mobility() {
             Mobility::KeepsHome | Mobility::Free => added.len(),
             Mobility::Fixed | Mobility::OnlyWidens => 0,
@@ -426,6 +431,35 @@ impl<'a> Draft<'a> {
         leaders
             .sort_by(|(one, _), (other, _)| self.node_work[one].total_cmp(&self.node_work[other]));
         leaders.into_iter().map(|(_, (id, _))| id).collect()
+    }
+
+    /// The partitions that a queue gains when it widens. There are none unless a leader that it lacks is quieter.
+    ///
+    /// If few candidates would remain, it takes all of them, also those that are not quieter. It prefers the row of its
+    /// home. A whole row distributes its followers evenly, and a topic usually shares it with its queues.
+    fn added_partitions(
+        &self,
+        record: &QueueRecord,
+        destinations: Destinations<'_>,
+    ) -> Vec<PartitionId> {
+        let current = &record.descriptor.spread;
+        let leaders: BTreeSet<u64> = current.iter().map(|id| self.leader_of(*id)).collect();
+        let mut added = destinations.candidates.to_vec();
+        added.retain(|id| !leaders.contains(&self.leader_of(*id)));
+        let quieter = added.partition_point(|id| {
+            self.node_work[&self.leader_of(*id)] <= destinations.quieter_work
+        });
+        if quieter == 0 || added.len() > 2 * leaders.len() {
+            added.truncate(quieter.min(leaders.len()));
+        }
+        let mut row = row_of(self.state, current[0]);
+        row.retain(|id| self.has_room_for(record.tenant, &self.load.partitions[id]));
+        for id in &mut added {
+            let leader = self.leader_of(*id);
+            let in_row = row.iter().find(|other| self.leader_of(**other) == leader);
+            *id = *in_row.unwrap_or(id);
+        }
+        added
     }
 
     /// Whether a tenant's queue may widen to a partition.

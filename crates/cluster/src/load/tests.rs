@@ -329,6 +329,18 @@ async fn a_queue_widens_to_an_overloaded_partition_only_if_its_own_tenant_fills_
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn two_queues_that_overload_the_cluster_both_reach_every_node() {
+    for homes in [[6, 7], [0, 0], [2, 5]] {
+        let mut model = Model::new(9);
+        model.commit_seconds = 0.0;
+        let queues = homes.map(|home| model.queue(home, 100.0));
+        model.run(3 * MINUTE);
+        assert_eq!(queues.map(|queue| model.leaders_of(queue).len()), [9, 9]);
+        assert!(model.run(QUIET_TIME).is_empty());
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_queue_widens_only_as_far_as_it_needs() {
     let mut model = Model::new(9);
     let fits = model.queue(0, 0.6);
