@@ -114,7 +114,7 @@ const CASES: &[Case] = cases! {
     "long::extended::backups_of_encrypted_messages_are_taken_and_restored_under_faults" =>
         backups::run;
     "long::extended::ticks_events_and_debounced_messages_arrive_once_under_faults" =>
-        events::random::run;
+        events::random::run, fires "Arrived-schedule";
     "long::scenario_each_task_that_panics_follows_its_policy" =>
         life_cycle::panics;
     "scenario_a_graceful_shutdown_reports_usage_and_hands_over" =>

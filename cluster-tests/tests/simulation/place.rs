@@ -94,6 +94,8 @@ pub struct Place {
     /// Whether a process has ended after that, in a cluster with fewer than three replicas. One fault can then have kept the
     /// correction of the clocks out of a log, and log time need not count the group's second outage.
     may_skip_second_outage: bool,
+    /// Whether `MajorityDamage` has caused such a second outage. It lasts until the operator's recovery.
+    is_damaged_during_hold: bool,
     /// Whether `MajorityDamage` has affected a majority since this was last asked.
     has_new_damage: bool,
     /// The disks that hang, by server.
@@ -129,6 +131,7 @@ impl Place {
             boot_ahead_ms: 0,
             booted_at: None,
             may_skip_second_outage: false,
+            is_damaged_during_hold: false,
             has_new_damage: false,
             hangs: BTreeMap::new(),
             failed_disks: BTreeSet::new(),
@@ -284,7 +287,9 @@ impl Place {
             }
             Change::Ends(Fault::BootClocks) if self.boot_ahead_ms != 0 => {
                 self.jump_all_clocks(sim, -self.boot_ahead_ms);
-                self.slept.set_apparent_outage(now + READS_CLOCKS_WITHIN);
+                if !self.is_damaged_during_hold {
+                    self.slept.set_apparent_outage(now + READS_CLOCKS_WITHIN);
+                }
             }
             Change::Begins(Fault::LostWrites) => self.before_loss = Some(disk.image()),
             // After a power cut, the loss of the last second may be undetectable.
@@ -413,6 +418,10 @@ impl Place {
     }
 
     fn damage_majority(&mut self, now: Duration) {
+        if now < self.slept.counted_from() {
+            self.is_damaged_during_hold = true;
+            self.slept.set_apparent_outage(now + LONGEST_RUN);
+        }
         let mut damaged = 0;
         for (server, image) in std::mem::take(&mut self.before_damage) {
             let machine = &self.machines[server];

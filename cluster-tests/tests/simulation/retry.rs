@@ -38,6 +38,10 @@ impl Retry {
         }
     }
 
+    pub fn with_limit(self, limit: Duration) -> Self {
+        Self { limit, ..self }
+    }
+
     /// Pauses before the next attempt.
     ///
     /// # Panics

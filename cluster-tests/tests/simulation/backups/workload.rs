@@ -21,6 +21,10 @@ use crate::tenants::TENANT_B;
 const PAUSE: Duration = Duration::from_millis(400);
 const RECEIVE_MAX: usize = 2;
 
+/// Sends fail while the tenant is at its storage limit, which lasts for two backups. A backup can take over a minute after a
+/// node has left, because every connection to that node times out.
+const SEND_LIMIT: Duration = Duration::from_secs(200);
+
 /// The most batches of a producer. It bounds the work of the restores.
 const BATCHES: usize = 60;
 
@@ -132,7 +136,8 @@ impl Flow {
         for batch in (0..BATCHES).take_while(|_| !is_over.get()) {
             let numbers = batch * GROUPS..(batch + 1) * GROUPS;
             let messages: Vec<_> = numbers.clone().map(|number| self.message(number)).collect();
-            let (began, mut retry) = (client.now(), Retry::new("send"));
+            let began = client.now();
+            let mut retry = Retry::new("send").with_limit(SEND_LIMIT);
             let acknowledged = loop {
                 match self.send(&mut client, &messages).await {
                     Ok(()) => break Some(client.now()),

@@ -106,7 +106,9 @@ async fn run_source(client: Client, mut admin: Admin) -> Source {
             .filter(|label| label.starts_with(kind))
             .count();
         println!("{FIRED}Arrived-{kind} {arrived}");
-        assert!(kind == "series" || arrived > 0, "no {kind} was exercised");
+        // The faults can prevent the creation of every schedule and series.
+        let may_be_missing = matches!(kind, "schedule" | "series");
+        assert!(may_be_missing || arrived > 0, "no {kind} was exercised");
     }
     Source {
         repository,

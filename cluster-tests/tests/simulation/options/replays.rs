@@ -115,6 +115,11 @@ impl History {
             }
             sleep(POLL).await;
         };
+        if client.slept.counted_from() > client.now() {
+            // A long second outage has interrupted a hold, so the messages of that hold have left their timestamps' period.
+            assert_eq!(replay.status, ReplayStatus::Completed, "{replay:?}");
+            return replay.copied as usize;
+        }
         let period = self.period(bounds);
         let originals = self.originals.iter();
         let originals = originals.filter(|(_, it)| period.contains(&it.number("SentTimestamp")));
