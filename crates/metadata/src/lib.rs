@@ -129,7 +129,7 @@ pub use placement::balancer::plan;
 pub use placement::balancer::step::Step;
 pub use placement::first_replicas::{Placement, founding_leaders, founding_placement};
 pub use placement::recovery::next_recovery_step;
-pub use placement::rows::{QUEUES_PER_PARTITION, row_of};
+pub use placement::rows::{QUEUES_PER_PARTITION, partition_rows};
 pub use placement::spread::{
     FIFO_SPREAD, MESSAGE_GROUP_SLOTS, SPREAD_MAX, home_partition, message_group_partition,
     message_group_slot, spread,

@@ -13,7 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::{
-    ClusterState, Feature, Mobility, NodeState, QueueRecord, SPREAD_MAX, TenantId, row_of,
+    ClusterState, Feature, Mobility, NodeState, QueueRecord, SPREAD_MAX, TenantId, partition_rows,
 };
 use hikyaku_queue::{PartitionId, QueueId};
 
@@ -435,8 +435,8 @@ impl<'a> Draft<'a> {
 
     /// The partitions that a queue gains when it widens. There are none unless a leader that it lacks is quieter.
     ///
-    /// If few candidates would remain, it takes all of them, also those that are not quieter. It prefers the row of its
-    /// home. A whole row distributes its followers evenly, and a topic usually shares it with its queues.
+    /// If few candidates would remain, it takes all of them, also those that are not quieter. It prefers the row with the
+    /// most work. A whole row distributes its followers evenly, and a topic's copies stay on their node if its queues share it.
     fn added_partitions(
         &self,
         record: &QueueRecord,
@@ -452,7 +452,7 @@ impl<'a> Draft<'a> {
         if quieter == 0 || added.len() > 2 * leaders.len() {
             added.truncate(quieter.min(leaders.len()));
         }
-        let mut row = row_of(self.state, current[0]);
+        let mut row = self.busiest_row();
         row.retain(|id| self.has_room_for(record.tenant, &self.load.partitions[id]));
         for id in &mut added {
             let leader = self.leader_of(*id);
@@ -460,6 +460,15 @@ impl<'a> Draft<'a> {
             *id = *in_row.unwrap_or(id);
         }
         added
+    }
+
+    fn busiest_row(&self) -> Vec<PartitionId> {
+        let work = |row: &[PartitionId]| -> f64 {
+            row.iter().map(|id| self.load.partitions[id].work).sum()
+        };
+        let rows = partition_rows(self.state).into_iter();
+        rows.max_by(|one, other| work(one).total_cmp(&work(other)))
+            .unwrap_or_default()
     }
 
     /// Whether a tenant's queue may widen to a partition.

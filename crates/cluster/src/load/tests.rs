@@ -341,6 +341,19 @@ async fn two_queues_that_overload_the_cluster_both_reach_every_node() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn queues_from_different_rows_widen_to_the_same_partitions() {
+    let mut model = Model::new(5);
+    model.commit_seconds = 0.0;
+    let queues = [4, 18, 28].map(|home| model.queue(home, 100.0));
+    model.run(3 * MINUTE);
+    let spreads = queues.map(|queue| model.spread(queue));
+    assert_eq!(spreads.each_ref().map(Vec::len), [5; 3]);
+    // Each queue keeps its home.
+    let partitions = BTreeSet::from_iter(spreads.iter().flatten());
+    assert!(partitions.len() <= 5 + queues.len(), "{spreads:?}");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_queue_widens_only_as_far_as_it_needs() {
     let mut model = Model::new(9);
     let fits = model.queue(0, 0.6);

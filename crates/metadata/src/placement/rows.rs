@@ -20,14 +20,15 @@ pub const QUEUES_PER_PARTITION: usize = 32;
 /// partitions to hand to the nodes that join it.
 const FILLED_TOGETHER_MIN: u32 = 3;
 
-/// The partitions in the same row as this one. There are none at format levels that place queues by their ids.
-pub fn row_of(state: &ClusterState, partition: PartitionId) -> Vec<PartitionId> {
+/// The partitions of each row. There are no rows at format levels that place queues by their ids.
+pub fn partition_rows(state: &ClusterState) -> Vec<Vec<PartitionId>> {
     let Some(rows) = Rows::of(state) else {
         return Vec::new();
     };
-    let partitions = rows.partitions();
+    let partitions = Vec::from_iter(rows.partitions());
     partitions
-        .filter(|other| rows.row(*other) == rows.row(partition))
+        .chunks(rows.length as usize)
+        .map(Vec::from)
         .collect()
 }
 
