@@ -255,7 +255,10 @@ impl PutTimer {
         if corrected_ms.is_some() {
             return corrected_ms;
         }
-        if times.written_ms > latest_ms.saturating_add(STEP_MS_MAX) {
+        // A future date outlasts the correction of the ticks, so a tick that has come is right despite that date.
+        let future_ms = latest_ms.saturating_add(STEP_MS_MAX);
+        let has_come = self.next.is_some_and(|tick| tick.at_ms <= future_ms);
+        if times.written_ms > future_ms && !has_come {
             return Some(
                 times
                     .written_ms

@@ -355,3 +355,13 @@ fn a_restore_finishes_a_pending_correction_and_ignores_the_real_outage() {
         assert_eq!(saved.restored_start_ms(times), Some(START - HOUR));
     }
 }
+
+#[test]
+fn a_restored_timer_keeps_an_overdue_tick_despite_a_future_date() {
+    let mut saved = timer_at("a", START - HOUR);
+    let corrected_long_ago = RestoredTimes {
+        held_outage_ms: 0,
+        ..written_at(START + 300 * DAY)
+    };
+    assert_eq!(saved.restored_start_ms(corrected_long_ago), None);
+}
