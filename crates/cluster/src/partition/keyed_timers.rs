@@ -1,6 +1,6 @@
 //! Reads the keyed timers of a partition where it is led.
 
-use hikyaku_queue::{QueueId, Reply, TimerQuery};
+use hikyaku_queue::{QueueId, Reply, STEP_MS_MAX, TimerQuery};
 use hikyaku_raft::ProposeError;
 
 use super::call::{Answered, SubmitError};
@@ -22,10 +22,15 @@ impl PartitionHandle {
                 no_effect: true,
             }
         })?;
-        let mut page = self
+        let (mut page, logged) = self
             .group
-            .with_machine(|machine| machine.0.timers(queue, query));
-        page.day_ms = self.effective_time_ms();
+            .with_machine(|machine| (machine.0.timers(queue, query), machine.0.held_outage()));
+        // Until a correction of the clocks is logged, the ticks are those of the wrong time. A page without a time makes
+        // the request fail as unavailable.
+        let outage_ms_max = self.clock.day_reading().held.outage_ms() + STEP_MS_MAX;
+        if logged.is_none_or(|outage| outage.length_ms <= outage_ms_max) {
+            page.day_ms = self.effective_time_ms();
+        }
         Ok(Answered {
             receivable: None,
             reply: Reply::Timers(page),

@@ -13,7 +13,7 @@ use hikyaku_scheduler::error::{ErrorCode, SchedulerError};
 use hikyaku_scheduler::invocation::Invocation;
 use hikyaku_scheduler::schedule::Schedule;
 use hikyaku_scheduler::target::TargetKind;
-use hikyaku_scheduler::timetable::{Tick, Timetable};
+use hikyaku_scheduler::timetable::Timetable;
 use serde_json::{Value, json};
 
 use super::call::Call;
@@ -91,7 +91,14 @@ pub(super) async fn run(
             }
         }
         let timetable = schedule.timetable(arn)?;
-        let (first, definition) = (first_tick(&timetable, previous, now_ms), schedule.encode());
+        let next_ms = previous.and_then(|timer| next_tick_ms(timer, old.as_ref(), arn));
+        let waiting = next_ms.filter(|tick_ms| *tick_ms <= now_ms);
+        let last_fired_ms = previous.and_then(|timer| timer.last_tick_ms);
+        // An update keeps a tick that waits, for example in its flexible window, if the new definition has it too.
+        let first = waiting
+            .and_then(|tick_ms| timetable.at(tick_ms))
+            .or_else(|| timetable.first(now_ms, last_fired_ms));
+        let definition = schedule.encode();
         let put = PutTimer {
             key: arn.name.clone(),
             condition,
@@ -206,16 +213,19 @@ fn invalid_input(cause: &str) -> SchedulerError {
     ))
 }
 
-/// An update keeps a tick that waits, for example in its flexible window, if the new definition has it too.
-fn first_tick(timetable: &Timetable, previous: Option<&Timer>, now_ms: u64) -> Option<Tick> {
-    let next = previous
-        .filter(|timer| timer.is_enabled)
-        .and_then(|timer| timer.next);
-    let waiting = next
-        .filter(|tick| tick.at_ms <= now_ms)
-        .and_then(|tick| timetable.at(tick.at_ms));
-    let last_fired_ms = previous.and_then(|timer| timer.last_tick_ms);
-    waiting.or_else(|| timetable.first(now_ms, last_fired_ms))
+/// The next tick of a stored schedule. After a correction of the clocks, its leader may not have computed that tick yet.
+fn next_tick_ms(timer: &Timer, schedule: Option<&Schedule>, arn: &ScheduleArn) -> Option<u64> {
+    let next = timer.next.filter(|_| timer.is_enabled)?;
+    if let Some(schedule) = schedule
+        && let Some(start_ms) = next.corrected_start_ms(schedule.modified_ms)
+    {
+        let first = schedule
+            .timetable(arn)
+            .ok()?
+            .first(start_ms, timer.last_tick_ms)?;
+        return Some(first.tick_ms);
+    }
+    Some(next.at_ms)
 }
 
 /// Only growth counts, so that a tenant at its storage limit can still disable a schedule.
