@@ -91,11 +91,9 @@ pub struct Place {
     boot_ahead_ms: i64,
     /// When `BootClocks` has restarted all nodes.
     booted_at: Option<Duration>,
-    /// Whether a process has ended after that, in a cluster with fewer than three replicas. One fault can then have kept the
-    /// correction of the clocks out of a log, and log time need not count the group's second outage.
+    /// Whether a group may have stopped again before its log had the correction of the clocks. Log time need not count that
+    /// second outage. With fewer than three replicas, any later end of a process can cause it.
     may_skip_second_outage: bool,
-    /// Whether `MajorityDamage` has caused such a second outage. It lasts until the operator's recovery.
-    is_damaged_during_hold: bool,
     /// Whether `MajorityDamage` has affected a majority since this was last asked.
     has_new_damage: bool,
     /// The disks that hang, by server.
@@ -131,7 +129,6 @@ impl Place {
             boot_ahead_ms: 0,
             booted_at: None,
             may_skip_second_outage: false,
-            is_damaged_during_hold: false,
             has_new_damage: false,
             hangs: BTreeMap::new(),
             failed_disks: BTreeSet::new(),
@@ -287,7 +284,7 @@ impl Place {
             }
             Change::Ends(Fault::BootClocks) if self.boot_ahead_ms != 0 => {
                 self.jump_all_clocks(sim, -self.boot_ahead_ms);
-                if !self.is_damaged_during_hold {
+                if !self.slept.needs_recovery_during_hold() {
                     self.slept.set_apparent_outage(now + READS_CLOCKS_WITHIN);
                 }
             }
@@ -418,10 +415,6 @@ impl Place {
     }
 
     fn damage_majority(&mut self, now: Duration) {
-        if now < self.slept.counted_from() {
-            self.is_damaged_during_hold = true;
-            self.slept.set_apparent_outage(now + LONGEST_RUN);
-        }
         let mut damaged = 0;
         for (server, image) in std::mem::take(&mut self.before_damage) {
             let machine = &self.machines[server];
@@ -434,6 +427,12 @@ impl Place {
         }
         // A server that wrote nothing loses nothing, and a minority has to heal without an operator.
         self.has_new_damage = 2 * damaged > self.site.topology.founders;
+        let is_held = now < self.slept.counted_from();
+        self.may_skip_second_outage |= is_held;
+        if is_held && self.has_new_damage {
+            self.slept.set_needs_recovery_during_hold();
+            self.slept.set_apparent_outage(now + LONGEST_RUN);
+        }
     }
 
     fn set_bandwidth(&self, machine: u64, bytes_per_second: Option<u64>) {

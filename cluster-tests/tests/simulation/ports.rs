@@ -88,6 +88,7 @@ impl Listener for ClientListener {
 pub struct Slept {
     total: Arc<Mutex<Duration>>,
     counted_from: Arc<Mutex<Duration>>,
+    needs_recovery_during_hold: Arc<Mutex<bool>>,
 }
 
 impl Slept {
@@ -103,6 +104,21 @@ impl Slept {
             .counted_from
             .lock()
             .unwrap_or_else(PoisonError::into_inner) = until;
+    }
+
+    /// Records that a second outage has interrupted the hold of the apparent one, and lasts until an operator's recovery.
+    pub fn set_needs_recovery_during_hold(&self) {
+        *self
+            .needs_recovery_during_hold
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner) = true;
+    }
+
+    pub fn needs_recovery_during_hold(&self) -> bool {
+        *self
+            .needs_recovery_during_hold
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// From when timers certainly run. It is zero without an apparent outage.

@@ -115,7 +115,7 @@ impl History {
             }
             sleep(POLL).await;
         };
-        if client.slept.counted_from() > client.now() {
+        if client.slept.needs_recovery_during_hold() {
             // A long second outage has interrupted a hold, so the messages of that hold have left their timestamps' period.
             assert_eq!(replay.status, ReplayStatus::Completed, "{replay:?}");
             return replay.copied as usize;
