@@ -200,7 +200,7 @@ fn correct_next_tick(
         let first = timetable.first(start_ms, put.last_tick_ms);
         put.next = tick_or_removal(node, schedule, true, first);
     } else if let Some(next) = put.next.as_mut().filter(|next| !next.is_removal())
-        && let Some(planned) = timetable.at(next.at_ms)
+        && let Some(planned) = timetable.at(next.at_ms, times.now_ms)
     {
         next.due_ms = next.due_ms.min(planned.due_ms);
     }

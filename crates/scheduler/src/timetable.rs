@@ -68,8 +68,7 @@ impl Timetable {
     /// The first tick of a schedule that is written now. It is later than the last one that fired under its name.
     #[must_use]
     pub fn first(&self, now_ms: u64, last_fired_ms: Option<u64>) -> Option<Tick> {
-        if self.earliest_ms < self.start_ms && now_ms < self.start_ms {
-            // The rate has no start date, and clocks that were ahead have set its origin.
+        if self.has_future_origin(now_ms) {
             return self.after(now_ms.max(last_fired_ms.unwrap_or(0)));
         }
         let is_starting = now_ms.saturating_sub(self.start_ms) < START_GRACE_MS;
@@ -96,8 +95,12 @@ impl Timetable {
 
     /// The tick at exactly this time, if there is one.
     #[must_use]
-    pub fn at(&self, tick_ms: u64) -> Option<Tick> {
-        self.next_after(tick_ms.saturating_sub(1), self.start_ms)
+    pub fn at(&self, tick_ms: u64, now_ms: u64) -> Option<Tick> {
+        let start_ms = match self.has_future_origin(now_ms) {
+            true => self.earliest_ms,
+            false => self.start_ms,
+        };
+        self.next_after(tick_ms.saturating_sub(1), start_ms)
             .filter(|tick| tick.tick_ms == tick_ms)
     }
 
@@ -106,6 +109,11 @@ impl Timetable {
     pub fn first_omitted(&self, now_ms: u64) -> Option<String> {
         self.expression
             .first_omitted(now_ms.max(self.start_ms), self.end_ms, &self.zone)
+    }
+
+    /// Whether this is a rate without a start date, and clocks that were ahead have set its origin.
+    fn has_future_origin(&self, now_ms: u64) -> bool {
+        self.earliest_ms < self.start_ms && now_ms < self.start_ms
     }
 
     fn time_after(&self, after_ms: u64, start_ms: u64) -> Option<u64> {

@@ -22,13 +22,20 @@ impl PartitionHandle {
                 no_effect: true,
             }
         })?;
-        let (mut page, logged) = self
-            .group
-            .with_machine(|machine| (machine.0.timers(queue, query), machine.0.held_outage()));
+        let (mut page, logged_offset_ms) = self.group.with_machine(|machine| {
+            let offset_ms = machine.0.day_offset_ms(u64::MAX);
+            let outage = machine.0.held_outage();
+            let effective =
+                outage.map(|outage| offset_ms.saturating_add_unsigned(outage.length_ms));
+            (machine.0.timers(queue, query), effective)
+        });
         // Until a correction of the clocks is logged, the ticks are those of the wrong time. A page without a time makes
         // the request fail as unavailable.
-        let outage_ms_max = self.clock.day_reading().held.outage_ms() + STEP_MS_MAX;
-        if logged.is_none_or(|outage| outage.length_ms <= outage_ms_max) {
+        let reading = self.clock.day_reading();
+        let offset_ms_max = reading
+            .offset_ms
+            .saturating_add_unsigned(reading.held.outage_ms() + STEP_MS_MAX);
+        if logged_offset_ms.is_none_or(|offset_ms| offset_ms <= offset_ms_max) {
             page.day_ms = self.effective_time_ms();
         }
         Ok(Answered {

@@ -141,7 +141,7 @@ fn a_window_spreads_schedules_and_ticks_evenly_and_ends_with_the_schedule() {
     };
     let minute_of = |schedule: &Schedule, name: u64, tick: u64| {
         let tick = timetable(schedule, &name.to_string())
-            .at(NOW + tick * MINUTE)
+            .at(NOW + tick * MINUTE, NOW + tick * MINUTE)
             .unwrap();
         ((tick.due_ms - tick.tick_ms) / MINUTE) as usize
     };
@@ -187,4 +187,20 @@ fn an_updated_rate_does_not_wait_for_an_origin_from_wrong_clocks() {
     };
     let first = timetable(&schedule, "s").first(NOW, None);
     assert_eq!(minutes_from_now(first), Some(10));
+}
+
+#[test]
+fn a_rate_has_ticks_before_its_origin_only_while_that_origin_is_in_the_future() {
+    let origin_ms = NOW + 550 * MINUTE;
+    let schedule = Schedule {
+        origin_ms: Some(origin_ms),
+        ..schedule("rate(1 hour)")
+    };
+    let timetable = timetable(&schedule, "s");
+    let tick_ms = NOW + 10 * MINUTE;
+    assert_eq!(
+        minutes_from_now(timetable.at(tick_ms, tick_ms + MINUTE)),
+        Some(10)
+    );
+    assert_eq!(timetable.at(tick_ms, origin_ms), None);
 }

@@ -96,7 +96,7 @@ pub(super) async fn run(
         let last_fired_ms = previous.and_then(|timer| timer.last_tick_ms);
         // An update keeps a tick that waits, for example in its flexible window, if the new definition has it too.
         let first = waiting
-            .and_then(|tick_ms| timetable.at(tick_ms))
+            .and_then(|tick_ms| timetable.at(tick_ms, now_ms))
             .or_else(|| timetable.first(now_ms, last_fired_ms));
         let definition = schedule.encode();
         let put = PutTimer {
