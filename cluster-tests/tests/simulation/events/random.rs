@@ -142,7 +142,11 @@ async fn produce(client: &Client, seed: u64) -> Vec<Expectation> {
         sleep_machines,
     )
     .await;
-    [schedules.concat(), series.concat(), events].concat()
+    let may_skip = client.slept.needs_recovery_during_hold();
+    let ticks = schedules
+        .into_iter()
+        .flat_map(|schedule| schedule.ticks(may_skip));
+    [ticks.collect(), series.concat(), events].concat()
 }
 
 async fn consume_until(inbox: &mut Inbox, is_over: impl Fn() -> bool) {

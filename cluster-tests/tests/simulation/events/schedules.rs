@@ -79,11 +79,34 @@ pub fn recurring(expression: &str, start: Duration, end: Duration) -> Value {
     json!({ "ScheduleExpression": expression, "StartDate": start.as_secs(), "EndDate": end.as_secs() })
 }
 
-pub async fn run(mut client: Client, number: usize, mut rng: StdRng) -> Vec<Expectation> {
+/// What clients expect of one schedule.
+pub struct Expected {
+    ticks: Vec<Expectation>,
+    is_recurring: bool,
+}
+
+impl Expected {
+    /// A recurring schedule may skip ticks if wrong clocks were corrected during a second outage, as the manual says.
+    pub fn ticks(mut self, may_skip: bool) -> Vec<Expectation> {
+        if may_skip && self.is_recurring {
+            for tick in self
+                .ticks
+                .iter_mut()
+                .filter(|tick| tick.count == Count::One)
+            {
+                tick.count = Count::AtMostOne;
+            }
+        }
+        self.ticks
+    }
+}
+
+pub async fn run(mut client: Client, number: usize, mut rng: StdRng) -> Expected {
     let name = &number.to_string();
     let [old, new] = [0, 1].map(|number| Version { name, number });
     let start = Duration::from_secs(client.now().as_secs() + rng.random_range(0..6));
     let ((timing, ticks), target) = (draw_timing(&mut rng, start), draw_target(&mut rng));
+    let is_recurring = ticks.len() > 1;
     let definition = old.definition(timing.clone(), target.clone());
     let created = write_schedule(&mut client, Method::POST, name, &definition).await;
     println!("{:?} created {created:?} {definition}", client.now());
@@ -97,10 +120,14 @@ pub async fn run(mut client: Client, number: usize, mut rng: StdRng) -> Vec<Expe
     };
     if created.is_none() || rng.random_bool(0.3) {
         let count = created.map_or(Count::AtMostOne, |_| Count::One);
-        return ticks
+        let ticks = ticks
             .iter()
             .map(|tick| expect(&[old], *tick, count, created))
             .collect();
+        return Expected {
+            ticks,
+            is_recurring,
+        };
     }
 
     sleep(Duration::from_millis(rng.random_range(0..4_000))).await;
@@ -163,7 +190,10 @@ pub async fn run(mut client: Client, number: usize, mut rng: StdRng) -> Vec<Expe
         either.labels.extend(postponed.labels.clone());
         expected.extend([postponed, either]);
     }
-    expected
+    Expected {
+        ticks: expected,
+        is_recurring,
+    }
 }
 
 /// The members that say when a schedule fires, and its ticks.
