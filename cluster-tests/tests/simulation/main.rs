@@ -163,6 +163,8 @@ const CASES: &[Case] = cases! {
         scenarios::restart_clocks::schedules_during_the_hold;
     "long::scenario_schedules_created_under_wrong_clocks_skip_no_tick" =>
         scenarios::restart_clocks::schedules_before_a_correction;
+    "long::scenario_a_rule_created_just_before_a_correction_skips_no_tick" =>
+        scenarios::restart_clocks::a_rule_just_before_a_correction;
     "long::scenario_schedules_backed_up_during_a_hold_of_wrong_clocks_skip_no_tick" =>
         scenarios::restored_schedules::from_wrong_clocks;
     "long::scenario_schedules_backed_up_during_a_real_held_outage_fire_no_past_tick" =>

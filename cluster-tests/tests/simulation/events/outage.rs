@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use http::Method;
 use serde_json::json;
+use tokio::time::sleep;
 
 use super::api::{arn, write_schedule};
 use super::inbox::{self, Inbox, STANDARD};
@@ -14,6 +15,9 @@ use crate::options::client::Client;
 
 /// Enough that every partition is likely to have some.
 const HOURLY_SCHEDULES: usize = 9;
+
+/// After this time without a change, the leader of a bus waits for the next change of a rule.
+const IDLE_TIME: Duration = Duration::from_secs(3);
 
 const HOUR: Duration = Duration::from_hours(1);
 const DAY: Duration = Duration::from_hours(24);
@@ -107,6 +111,17 @@ impl PendingTicks {
             (rules::tick_labels(noon), noon),
             (vec![version.label(noon)], noon),
         ])
+    }
+
+    /// The next tick of a rule that fires every minute. Its timer follows within a second after this returns.
+    pub async fn of_a_rule_without_timer(client: Client) -> Self {
+        inbox::create(client.clone()).await;
+        sleep(IDLE_TIME).await;
+        // The leader of the bus handles this change at once, and then pauses.
+        rules::create_scheduled(client.clone(), "cron(0 12 * * ? *)").await;
+        rules::create_scheduled(client.clone(), "cron(* * * * ? *)").await;
+        let tick = Duration::from_mins(client.now().as_secs() / 60 + 1);
+        Self::of(vec![(rules::tick_labels(tick), tick)])
     }
 
     fn of(ticks: Vec<(Vec<String>, Duration)>) -> Self {

@@ -101,6 +101,23 @@ pub fn schedules_before_a_correction(seed: u64) -> Outcome {
     expect_first_ticks(cluster, |cluster| jump_all(cluster, -JUMP_MS))
 }
 
+/// The correction and the rule's first tick both come before the leader of the bus has made a timer for the rule.
+pub fn a_rule_just_before_a_correction(seed: u64) -> Outcome {
+    let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
+    cluster.run_for(Duration::from_secs(3));
+    restart_all(&mut cluster, |cluster| jump_all(cluster, JUMP_MS));
+    expect_hold(&mut cluster);
+    let mut ticks = cluster.through_router(PendingTicks::of_a_rule_without_timer);
+    jump_all(&cluster, -JUMP_MS);
+    cluster.through_router(async move |client| {
+        // The second tick is then so near that the state machine would not compute a timer with that tick again.
+        let first_tick = Duration::from_mins(client.now().as_secs() / 60 + 1);
+        client.sleep_machines_until(first_tick + Duration::from_secs(35));
+        ticks.expect_due(&client).await;
+    });
+    cluster.finish()
+}
+
 fn expect_first_ticks(mut cluster: Driver, end_hold: impl FnOnce(&mut Driver)) -> Outcome {
     expect_hold(&mut cluster);
     let ticks =

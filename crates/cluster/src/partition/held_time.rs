@@ -1,6 +1,6 @@
 //! Reads and logs the jump or outage that the leader of a partition holds.
 
-use hikyaku_queue::{Command, Feature, Operation, QueueId, RequestId};
+use hikyaku_queue::{Command, Feature, Operation, QueueId, RequestId, STEP_MS_MAX};
 
 use super::handle::PartitionHandle;
 use crate::ports::Entropy;
@@ -24,9 +24,21 @@ impl PartitionHandle {
         }
     }
 
-    /// Whether this replica leads, and the wall clocks agree with its time of day.
-    pub fn is_time_certain(&self) -> bool {
-        self.clock.leading_for().is_some() && self.clock.doubt().is_none()
+    /// If clocks that are now corrected have written this future date, the real time of that writing.
+    ///
+    /// The result is the present if no correction in the log explains the date. It is `None` while the log still has the
+    /// held outage, because the state machine then corrects the timers itself.
+    pub fn corrected_date_ms(&self, date_ms: u64) -> Option<u64> {
+        let present_ms = self.effective_time_ms();
+        let is_certain = self.clock.leading_for().is_some() && self.clock.doubt().is_none();
+        if !is_certain || date_ms <= present_ms + STEP_MS_MAX {
+            return None;
+        }
+        self.group.with_machine(|machine| {
+            let is_logged = machine.0.held_outage().is_none();
+            let real_ms = machine.0.date_before_correction(date_ms);
+            is_logged.then(|| real_ms.map_or(present_ms, |real_ms| real_ms.min(present_ms)))
+        })
     }
 
     /// Writes an entry if this replica leads, and the log lacks what it holds.

@@ -14,7 +14,7 @@ use futures_util::future::join_all;
 use futures_util::{StreamExt, stream};
 
 use hikyaku_metadata::{QueueRecord, RuleRecord, RuleSchedule, SourceKind};
-use hikyaku_queue::{Feature, FormatLevel, PutTimer, QueueId, STEP_MS_MAX, Tick, TimerCondition};
+use hikyaku_queue::{Feature, FormatLevel, PutTimer, QueueId, Tick, TimerCondition};
 use hikyaku_scheduler::expression::{Expression, Zone};
 use tokio::time::{sleep, timeout};
 
@@ -170,12 +170,9 @@ async fn update_timer(
     };
     let last_tick_ms = timer.and_then(|timer| timer.last_tick_ms).unwrap_or(0);
     let home = delivery.node.router().partition(bus.descriptor.spread[0])?;
-    let now_ms = home.effective_time_ms();
-    let next = if schedule.since_ms > now_ms + STEP_MS_MAX && home.is_time_certain() {
-        // The clocks were corrected since the rule was put.
-        ticks_of(schedule)(last_tick_ms.max(now_ms)).map(Tick::at)
-    } else {
-        first_tick(schedule, last_tick_ms, delivery.node.catalogue().formats())
+    let next = match home.corrected_date_ms(schedule.since_ms) {
+        Some(since_ms) => ticks_of(schedule)(last_tick_ms.max(since_ms)).map(Tick::at),
+        None => first_tick(schedule, last_tick_ms, delivery.node.catalogue().formats()),
     };
     let put = PutTimer {
         key: name.to_owned(),

@@ -57,6 +57,15 @@ impl Partition {
         self.held_time = held;
     }
 
+    /// The real time of a date that wrong clocks have written. `None` if the date does not precede their last correction.
+    pub fn date_before_correction(&self, date_ms: u64) -> Option<u64> {
+        let last = self.last_correction?;
+        let offset_ms = self.time_of_day.offset_at(last.logged_at);
+        let corrected_at_ms = last.logged_at.saturating_add_signed(offset_ms);
+        let real_ms = date_ms.saturating_sub(last.error_ms);
+        (real_ms <= corrected_at_ms.saturating_add(STEP_MS_MAX)).then_some(real_ms)
+    }
+
     /// The correction for a timer that is put now, if its tick may have been computed before the clocks were corrected.
     pub(super) fn late_correction(&self) -> Option<Tick> {
         let last = self.last_correction?;
