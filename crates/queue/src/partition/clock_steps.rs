@@ -57,10 +57,25 @@ impl Partition {
         self.held_time = held;
     }
 
-    /// The real time of a date that wrong clocks have written. `None` if the date does not precede their last correction.
+    /// The last correction, while a write that began with the wrong clocks can still arrive.
+    fn recent_correction(&self) -> Option<ClockCorrection> {
+        self.last_correction
+            .filter(|last| self.applied.now.saturating_sub(last.logged_at) <= LATE_PUT_MS_MAX)
+    }
+
+    /// The real time of a date that wrong clocks have written just before their correction.
+    ///
+    /// `None` if no recent correction explains the date. A later step back leaves future dates of its own, so the result is then `None` too.
     pub fn date_before_correction(&self, date_ms: u64) -> Option<u64> {
-        let last = self.last_correction?;
+        let last = self.recent_correction()?;
         let offset_ms = self.time_of_day.offset_at(last.logged_at);
+        let change_ms = self
+            .time_of_day
+            .offset_at(self.applied.now)
+            .saturating_sub(offset_ms);
+        if change_ms < -STEP_MS_MAX.cast_signed() {
+            return None;
+        }
         let corrected_at_ms = last.logged_at.saturating_add_signed(offset_ms);
         let real_ms = date_ms.saturating_sub(last.error_ms);
         (real_ms <= corrected_at_ms.saturating_add(STEP_MS_MAX)).then_some(real_ms)
@@ -68,13 +83,12 @@ impl Partition {
 
     /// The correction for a timer that is put now, if its tick may have been computed before the clocks were corrected.
     pub(super) fn late_correction(&self) -> Option<Tick> {
-        let last = self.last_correction?;
+        let last = self.recent_correction()?;
         let effective_ms = self
             .moment()
             .day_ms
             .saturating_add(self.held_time.outage_ms());
-        (self.applied.now.saturating_sub(last.logged_at) <= LATE_PUT_MS_MAX)
-            .then(|| Tick::correction(effective_ms, last.error_ms))
+        Some(Tick::correction(effective_ms, last.error_ms))
     }
 
     pub(super) fn set_time_of_day(&mut self, offset_ms: i64, is_step: bool) {

@@ -277,6 +277,31 @@ fn a_put_that_is_under_way_at_a_correction_is_corrected_too() {
 }
 
 #[test]
+fn a_correction_does_not_explain_the_future_dates_of_a_later_step() {
+    for step_at in [START + 2, START + HOUR] {
+        let mut queue = queue_at(FormatLevel::LATEST);
+        hold_outage(&mut queue, START, DAY);
+        hold_outage(&mut queue, START + 1, 0);
+        let real_date = queue.partition.date_before_correction(START + DAY);
+        assert_eq!(real_date, Some(START));
+
+        queue.step_day(step_at, -(2 * MINUTE).cast_signed());
+        assert_eq!(queue.partition.date_before_correction(step_at), None);
+    }
+}
+
+#[test]
+fn a_correction_does_not_explain_the_future_dates_of_a_reverted_step() {
+    let mut queue = queue_at(FormatLevel::LATEST);
+    hold_outage(&mut queue, START, DAY);
+    hold_outage(&mut queue, START + 1, 0);
+    queue.step_day(START + HOUR, HOUR.cast_signed());
+    queue.step_day(START + 2 * HOUR, 0);
+    let real_date = queue.partition.date_before_correction(START + 3 * HOUR);
+    assert_eq!(real_date, None);
+}
+
+#[test]
 fn a_correction_that_leaves_a_real_outage_skips_no_tick_of_the_hold() {
     let mut queue = queue_at(FormatLevel::LATEST);
     hold_outage(&mut queue, START, DAY);
