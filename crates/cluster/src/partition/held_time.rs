@@ -26,8 +26,9 @@ impl PartitionHandle {
 
     /// If clocks that are now corrected have written this future date, the real time of that writing.
     ///
-    /// The result is the present if no correction in the log explains the date. It is `None` while the log still has the
-    /// held outage, because the state machine then corrects the timers itself.
+    /// The result is the present if no recent correction explains the date.
+    /// It is `None` if the date is not in the future, or if this replica does not lead with a certain time.
+    /// It is also `None` while the log still has the held outage, because the state machine then corrects the timers itself.
     pub fn corrected_date_ms(&self, date_ms: u64) -> Option<u64> {
         let present_ms = self.effective_time_ms();
         let is_certain = self.clock.leading_for().is_some() && self.clock.doubt().is_none();
