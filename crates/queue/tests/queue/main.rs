@@ -17,6 +17,7 @@ mod fifo;
 mod forced;
 mod formats;
 mod full_subscribers;
+mod handover_model;
 mod keyed_timers;
 mod large_batches;
 mod limit_script;
