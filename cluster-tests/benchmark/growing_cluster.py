@@ -82,8 +82,14 @@ class GrowingCluster(Hikyaku):
         return urls
 
     def set_spread(self, partitions: int) -> None:
+        self.set_attributes({"Hikyaku.Spread": str(partitions)})
+
+    def switch_to_high_throughput(self) -> None:
+        self.set_attributes({"DeduplicationScope": "messageGroup", "FifoThroughputLimit": "perMessageGroupId"})
+
+    def set_attributes(self, attributes: dict[str, str]) -> None:
         for url in self.queue_urls():
-            self.call("SetQueueAttributes", {"QueueUrl": url, "Attributes": {"Hikyaku.Spread": str(partitions)}})
+            self.call("SetQueueAttributes", {"QueueUrl": url, "Attributes": attributes})
 
     def placement_changes(self) -> int:
         """The metadata leader counts them. A release before 0.27.0 reports none."""

@@ -31,11 +31,14 @@ class ScaledLoad:
     flags: str
     # Whether the cluster chooses its placement by the load.
     follows_load: bool
+    # The load of a new cluster that it is compared with, after its queue was switched to high throughput.
+    switches_to: str = ""
 
 
 LOADS = {
     "standard": ScaledLoad("", follows_load=False),
     "fifo": ScaledLoad("--fifo --high-throughput --groups 10000", follows_load=False),
+    "switched": ScaledLoad("--fifo --groups 10000", follows_load=True, switches_to="fifo"),
     "automatic": ScaledLoad("", follows_load=True),
     "queues": ScaledLoad("--queues 64", follows_load=True),
     "topic": ScaledLoad("--topic raw", follows_load=True),

@@ -9,25 +9,6 @@ use serde_json::{Value, json};
 /// As many tasks as one answer can list.
 const LISTED_MAX: u32 = 10;
 
-/// Sets some of the queue's attributes.
-pub async fn set_attributes(
-    target: &Target,
-    connection: &mut Connection,
-    attributes: &[(&str, String)],
-) -> Result<(), CallError> {
-    let invoked_us = target.recorder.now_us();
-    let answer = connection
-        .set_attributes(&target.queue_url, attributes)
-        .await;
-    let owned = |(name, value): &(&str, String)| ((*name).to_owned(), value.clone());
-    let action = Action::SetAttributes {
-        attributes: attributes.iter().map(owned).collect(),
-        outcome: outcome(&answer, |()| ()),
-    };
-    target.write(invoked_us, action);
-    answer
-}
-
 /// Purges the queue.
 pub async fn purge(target: &Target, connection: &mut Connection) -> Result<(), CallError> {
     let invoked_us = target.recorder.now_us();

@@ -109,10 +109,12 @@ fn replay(partition: PartitionId, entries: &Entries) -> Result<Vec<Redone>, Stri
             .map(|outcome| outcome.reply.clone())
             .collect();
         for ((command, expected), told) in commands.iter().zip(&mut expected).zip(&told) {
-            // The progress of a replay depends on outboxes, which the model lacks. Nor does it time turns.
+            // The progress of a replay or a handover depends on outboxes, which the model lacks. Nor does it time turns.
             if matches!(
                 command.operation,
-                Operation::ReadReplays | Operation::Turn(TurnCommand::Read)
+                Operation::ReadReplays
+                    | Operation::QueryHandover(_)
+                    | Operation::Turn(TurnCommand::Read)
             ) {
                 expected.clone_from(told);
             }
@@ -145,6 +147,17 @@ impl Places {
                             let places = self.sends.entry(sent.id).or_default();
                             places.insert((partition, index));
                             ids.entry(Name { ordinal, ..name }).or_insert(sent.id);
+                        }
+                    }
+                    Reply::Delivered { .. }
+                        if let Operation::Deliver(deliver) = &command.operation =>
+                    {
+                        for ((number, message), ordinal) in
+                            deliver.messages.iter().zip(name.ordinal..)
+                        {
+                            if deliver.pasts.contains_key(number) {
+                                ids.insert(Name { ordinal, ..name }, message.id);
+                            }
                         }
                     }
                     Reply::Received(deliveries) => {
@@ -185,6 +198,17 @@ struct Seen {
 fn out_of_order(places: &Places, history: &History) -> Vec<String> {
     let mut wrong = Vec::new();
     let mut seen: BTreeMap<PartitionId, Vec<Seen>> = BTreeMap::new();
+    let mut attempts: BTreeMap<&String, usize> = BTreeMap::new();
+    for operation in &history.operations {
+        if let Action::Send { entries } | Action::Publish { entries, .. } = &operation.action {
+            for id in entries
+                .iter()
+                .filter_map(|entry| entry.deduplication_id.as_ref())
+            {
+                *attempts.entry(id).or_default() += 1;
+            }
+        }
+    }
     for operation in &history.operations {
         let mut see = |(partition, index): Place, what: String| {
             seen.entry(partition).or_default().push(Seen {
@@ -196,10 +220,19 @@ fn out_of_order(places: &Places, history: &History) -> Vec<String> {
         };
         match &operation.action {
             Action::Send { entries } | Action::Publish { entries, .. } => {
-                for sent in entries.iter().filter_map(|entry| entry.outcome.ok()) {
+                for entry in entries {
+                    // A former partition of its group may respond to a repeated send without a log entry.
+                    let is_repeated = entry
+                        .deduplication_id
+                        .as_ref()
+                        .is_some_and(|id| attempts[id] > 1);
+                    let Some(sent) = entry.outcome.ok() else {
+                        continue;
+                    };
                     let what = format!("the send of {}", sent.message_id);
                     let id = parse(&sent.message_id);
                     match id.and_then(|id| places.sends.get(&id)) {
+                        Some(_) if is_repeated => {}
                         Some(places) => see_once(places, &mut see, what),
                         None => wrong.push(format!("{what} is in no log")),
                     }

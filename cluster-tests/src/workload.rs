@@ -72,9 +72,24 @@ impl<D: Dial> Client<D> {
     }
 
     /// Sends all of a production, unless it is stopped before.
-    pub async fn produce(mut self, production: Production) {
+    pub async fn produce(self, production: Production) {
+        self.produce_and_repeat(production, None).await;
+    }
+
+    /// Like [`Self::produce`]. After each batch it also repeats one message from so many batches before, as a client does
+    /// that has missed the response.
+    pub async fn produce_and_repeat(
+        mut self,
+        production: Production,
+        batches_before: Option<usize>,
+    ) {
         let numbers: Vec<usize> = (0..production.messages).collect();
         for batch in numbers.chunks(MAX_BATCH) {
+            if let Some(number) =
+                batches_before.and_then(|before| batch[0].checked_sub(before * MAX_BATCH + 1))
+            {
+                self.send(&[production.message(number)]).await;
+            }
             sleep(production.pause).await;
             if self.progress.is_stopped() {
                 return;

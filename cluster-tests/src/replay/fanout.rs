@@ -30,6 +30,7 @@ impl Fanout {
             }
             (Operation::Deliver(deliver), Reply::Delivered { inserted }) => {
                 let queue = command.queue;
+                let partition = deliver.split.map_or(partition, |split| split.address);
                 self.note_delivery(
                     Destination { queue, partition },
                     deliver,
@@ -77,8 +78,11 @@ impl Fanout {
     }
 
     fn note_delivery(&mut self, to: Destination, deliver: &Deliver, inserted: usize) {
-        self.counts.entry((deliver.source, to)).or_default().1 += inserted;
-        for (_, message) in deliver.messages.iter().rev().take(inserted) {
+        for (number, message) in deliver.messages.iter().rev().take(inserted) {
+            // A forwarded message was not published.
+            if !deliver.pasts.contains_key(number) {
+                self.counts.entry((deliver.source, to)).or_default().1 += 1;
+            }
             if !self.inserted.insert((to.queue, message.id)) {
                 self.wrong
                     .push(format!("{:?} is in {:?} twice", message.id, to.queue));

@@ -288,6 +288,8 @@ fn fan_out(inserted: &[u8]) -> Vec<String> {
         messages: (1..).zip(inserted.iter().copied().map(message)).collect(),
         capacity: None,
         after: None,
+        split: None,
+        pasts: Default::default(),
     }));
     let mut fanout = Fanout::default();
     // The second one is a retry.

@@ -32,15 +32,18 @@ const DEAD_LETTERS_PAUSE: Duration = Duration::from_secs(2);
 /// Enough that each of a few partitions has some of them.
 const MESSAGE_GROUPS: usize = 8;
 
+/// Long enough for a change of the spread to fall between a send and its repetition.
+const REPEATED_AFTER_BATCHES: usize = 8;
+
 /// Of simulated time, after the last fault.
 const DRAIN_DEADLINE: Duration = Duration::from_secs(60);
 
 /// On which partitions a queue is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Spread {
-    /// As its kind says: one, or for ever the same.
+    /// Its owner leaves them to the cluster.
     OfItsKind,
-    /// Its owner changes them while producers work; standard queues only.
+    /// Its owner changes them while producers work.
     Changing,
 }
 
@@ -89,7 +92,7 @@ pub fn start(
         let recorder = recorder.get_or_init(|| Recorder::new(clock_bound_ms));
         let topics = async {
             match work.has_topics {
-                true => topics::run(&dialer, work.kind, recorder).await,
+                true => topics::run(&dialer, work.kind, work.spread, recorder).await,
                 false => Ok(()),
             }
         };
@@ -139,13 +142,17 @@ async fn run(dialer: Dialer, work: Work, recorder: Recorder) -> anyhow::Result<(
 
     let mut producers = JoinSet::new();
     for producer in 0..PRODUCERS {
-        producers.spawn(client().produce(Production {
+        let production = Production {
             name: format!("p{producer}"),
             messages: work.messages_per_producer,
             body_bytes: 40,
             message_groups: if fifo { MESSAGE_GROUPS } else { 0 },
             pause: work.pause,
-        }));
+        };
+        let repeats = fifo && work.spread == Spread::Changing;
+        producers.spawn(
+            client().produce_and_repeat(production, repeats.then_some(REPEATED_AFTER_BATCHES)),
+        );
     }
     let done = Arc::new(AtomicBool::new(false));
     let mut owners = JoinSet::new();

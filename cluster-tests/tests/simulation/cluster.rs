@@ -29,6 +29,7 @@ use super::options::workload;
 use super::place::{LONGEST_RUN, Place};
 use super::ports::{MachineClocks, Slept};
 use super::queues::{Dialer, Kind};
+use super::rare_paths;
 use super::replicas;
 use super::router_polls::RouterPolls;
 use super::runner::{FIRED, Outcome};
@@ -189,6 +190,9 @@ fn run_setup(seed: u64, setup: Setup) -> Outcome {
     let case = format!("{topology:?} {kind:?} {spread:?} {dead_letters:?}");
     let seed = BuildHasherDefault::<DefaultHasher>::default().hash_one((seed, case));
     let mut rng = StdRng::seed_from_u64(!seed);
+    if kind != Kind::Standard && spread == Spread::Changing {
+        rare_paths::prefer_handovers();
+    }
     let encrypts = rng.random_bool(0.2);
     if encrypts {
         // A larger batch of ciphertexts could exceed the simulated log's small entries.

@@ -115,6 +115,10 @@ const CASES: &[Case] = cases! {
         backups::run;
     "long::extended::ticks_events_and_debounced_messages_arrive_once_under_faults" =>
         events::random::run, fires "Arrived-schedule";
+    "long::three_nodes_keep_their_promises_while_fifo_queues_widen_and_narrow" =>
+        |seed| cluster::run(seed, THREE, Fifo, Changing, None);
+    "long::extended::three_nodes_keep_their_promises_on_dead_letters_of_a_changing_fifo_queue_that_move_back" =>
+        |seed| cluster::run(seed, THREE, FifoByMessageGroup, Changing, dead_letters(1, Moves));
     "long::scenario_each_task_that_panics_follows_its_policy" =>
         life_cycle::panics;
     "scenario_a_graceful_shutdown_reports_usage_and_hands_over" =>

@@ -7,6 +7,7 @@ use std::time::Duration;
 use anyhow::ensure;
 use hikyaku_chaos::history::ListedTask;
 use hikyaku_chaos::recorder::Target;
+use hikyaku_chaos::spread_changes::fifo_change;
 use hikyaku_chaos::workload::Dial;
 use hikyaku_cluster_tests::owner_calls;
 use tokio::time::sleep;
@@ -68,14 +69,18 @@ const ENDS: [Step; 6] = [
 
 /// Changes the number of a queue's partitions until `done` is set.
 pub async fn spread(dialer: Dialer, target: Target, done: Arc<AtomicBool>) {
-    for width in WIDTHS.into_iter().cycle() {
+    for step in 0.. {
         if done.load(Ordering::Relaxed) {
             return;
         }
         if let Ok(mut connection) = dialer.dial().await {
-            let attributes = [("Hikyaku.Spread", width.to_string())];
+            let attributes = if target.queue.ends_with(".fifo") {
+                fifo_change(step)
+            } else {
+                vec![("Hikyaku.Spread", WIDTHS[step % WIDTHS.len()].to_string())]
+            };
             // A failure does not matter: the next change follows soon.
-            let _ = owner_calls::set_attributes(&target, &mut connection, &attributes).await;
+            let _ = target.set_attributes(&mut connection, &attributes).await;
         }
         sleep(SPREAD_INTERVAL).await;
     }

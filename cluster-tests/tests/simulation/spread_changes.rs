@@ -63,7 +63,8 @@ fn draw(state: &ClusterState, rng: &mut StdRng) -> Option<Respread> {
     // The checks of the other tenants' queues look at one partition.
     let records = state.queues_from(QueueId(0));
     let records = records.filter(|record| {
-        record.tenant == TenantId::DEFAULT && record.mobility() != Mobility::Fixed
+        let is_supported = !record.is_fifo() || state.formats().supports(Feature::FifoHandover);
+        is_supported && record.tenant == TenantId::DEFAULT && record.mobility() != Mobility::Fixed
     });
     let record = *Vec::from_iter(records).choose(rng)?;
     let current = &record.descriptor.spread;

@@ -10,6 +10,7 @@ use hikyaku_chaos::recorder::{Recorder, Target};
 use hikyaku_chaos::workload::{Consumption, Dial};
 use hikyaku_cluster_tests::workload::{Client, Production, Progress};
 
+use super::clients::Spread;
 use super::queue_owners;
 use super::queues::{Dialer, Kind, create_queue, full_name};
 use super::retry::{Retry, retry};
@@ -113,14 +114,19 @@ impl Fanout {
 }
 
 /// The topic traffic of a random run, whose own queue is of this kind.
-pub async fn run(dialer: &Dialer, kind: Kind, recorder: &Recorder) -> anyhow::Result<()> {
+pub async fn run(
+    dialer: &Dialer,
+    kind: Kind,
+    spread: Spread,
+    recorder: &Recorder,
+) -> anyhow::Result<()> {
     let fifo_kind = match kind {
         Kind::Standard | Kind::Fifo => Kind::Fifo,
         Kind::FifoByMessageGroup => kind,
     };
     try_join(
         standard(dialer, recorder),
-        fifo(dialer, fifo_kind, recorder),
+        fifo(dialer, fifo_kind, spread, recorder),
     )
     .await
     .map(drop)
@@ -146,15 +152,29 @@ async fn standard(dialer: &Dialer, recorder: &Recorder) -> anyhow::Result<()> {
 }
 
 /// A FIFO topic with two FIFO queues, and a standard queue that subscribes halfway.
-async fn fifo(dialer: &Dialer, kind: Kind, recorder: &Recorder) -> anyhow::Result<()> {
+async fn fifo(
+    dialer: &Dialer,
+    kind: Kind,
+    spread: Spread,
+    recorder: &Recorder,
+) -> anyhow::Result<()> {
     let mut fanout = Fanout::create(dialer, kind, "orders", recorder).await;
     fanout.subscribe(Kind::Fifo, "ordered", Filter::All).await;
     fanout
         .subscribe(Kind::FifoByMessageGroup, "grouped", Filter::Half)
         .await;
-    fanout.publish("early", MESSAGES / 2, PAUSE).await;
-    // Every publish so far is acknowledged, so a delayed attempt is deduplicated and cannot reach this queue.
-    fanout.subscribe(Kind::Standard, "late", Filter::All).await;
-    fanout.publish("late", MESSAGES / 2, PAUSE).await;
+    let done = Arc::new(AtomicBool::new(false));
+    let changed = fanout.queues.iter().filter(|_| spread == Spread::Changing);
+    let owners = join_all(
+        changed.map(|queue| queue_owners::spread(dialer.clone(), queue.clone(), Arc::clone(&done))),
+    );
+    let publisher = async {
+        fanout.publish("early", MESSAGES / 2, PAUSE).await;
+        // Every publish so far is acknowledged, so a delayed attempt is deduplicated and cannot reach this queue.
+        fanout.subscribe(Kind::Standard, "late", Filter::All).await;
+        fanout.publish("late", MESSAGES / 2, PAUSE).await;
+        done.store(true, Ordering::Relaxed);
+    };
+    join(owners, publisher).await;
     fanout.drain().await
 }

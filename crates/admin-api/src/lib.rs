@@ -29,6 +29,6 @@ pub mod v1;
 pub use action_registry::{ACTION_NAMES, QueueRequest, QueueResponse};
 pub use declaration::{Declaration, Permission, RequestKind, Role};
 pub use message::{Consumer, Message, MessageAttribute, WaitsFor};
-pub use queue_stats::QueueStats;
+pub use queue_stats::{Handover, QueueStats};
 pub use registry::{API_OPERATIONS, OPERATION_NAMES};
 pub use selection::{ScanProgress, Selection, SkippedMessage};

@@ -54,10 +54,27 @@ shapes! {
         /// The number of partitions that it uses.
         #[schema(required, nullable = false)]
         partitions: Option<usize>,
+        /// The changes of a FIFO queue's partitions that are in progress, oldest first. Absent if there is none.
+        handovers: Option<Vec<Handover>>,
+        /// Why a FIFO queue cannot widen, for people. Absent if it can, or if its owner has not asked for more than one partition.
+        keeps_width: Option<String>,
         /// Whether its new messages are encrypted at rest.
         encrypted: Option<bool>,
         /// Whether it may have messages that were stored without encryption, also as dead letters of other queues.
         may_have_plaintext: Option<bool>,
+    }
+
+    /// A change of a FIFO queue's partitions that is in progress.
+    #[derive(PartialEq)]
+    response Handover {
+        /// The number of partitions before the change.
+        from_partitions: usize,
+        /// The number after it.
+        to_partitions: usize,
+        /// The moved message groups that still have messages in their former partitions. Absent while they are not counted.
+        message_groups: Option<u64>,
+        /// What the change waits for, for people.
+        waits_for: String,
     }
 }
 

@@ -92,6 +92,7 @@ export function queueView({ tenant, queue, options }) {
 
   const incomplete = element("p", { class: "warning", role: "status", hidden: true }, INCOMPLETE);
   const paused = element("p", { class: "warning", role: "status", hidden: true });
+  const width = element("p", { class: "queue-width", role: "status", hidden: true });
 
   const amount = () => (numbers ? messagesIn(numbers) : 0);
   const refreshAfter = async (/** @type {Promise<boolean>} */ action) => {
@@ -134,6 +135,7 @@ export function queueView({ tenant, queue, options }) {
     incomplete.hidden = answer.Complete;
     setText(pause, numbers.Paused ? "Resume" : "Pause");
     showPaused(numbers);
+    showWidth(numbers);
     showLineage();
   }, INTERVAL_MS);
 
@@ -166,6 +168,17 @@ export function queueView({ tenant, queue, options }) {
         may("ManageQueues") ? button(`Resume ${group}`, () => resume(group)) : `${group} `,
       ),
     );
+  }
+
+  /** @param {QueueNumbers} numbers */
+  function showWidth({ Handovers: handovers, KeepsWidth: reason }) {
+    const sentences = (handovers ?? []).map(
+      (handover) =>
+        `Changing from ${handover.FromPartitions} to ${handover.ToPartitions} partitions, waiting for ${handover.WaitsFor}.`,
+    );
+    if (reason) sentences.push(`The queue keeps its number of partitions, because ${reason}.`);
+    width.hidden = sentences.length === 0;
+    setText(width, sentences.join(" "));
   }
 
   function showLineage() {
@@ -237,6 +250,7 @@ export function queueView({ tenant, queue, options }) {
       missing,
       incomplete,
       paused,
+      width,
       element("div", { class: "overview" }, figures.element),
       consumption.advice,
       activity.element,

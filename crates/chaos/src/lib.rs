@@ -18,6 +18,7 @@ pub mod recorder;
 pub mod report;
 mod run;
 mod session;
+pub mod spread_changes;
 mod target;
 mod upgrade;
 pub mod workload;

@@ -279,6 +279,26 @@ impl Target {
         answer
     }
 
+    /// Sets some of the queue's attributes.
+    ///
+    /// # Errors
+    /// If the call fails.
+    pub async fn set_attributes(
+        &self,
+        connection: &mut Connection,
+        attributes: &[(&str, String)],
+    ) -> Result<(), CallError> {
+        let invoked_us = self.recorder.now_us();
+        let answer = connection.set_attributes(&self.queue_url, attributes).await;
+        let owned = |(name, value): &(&str, String)| ((*name).to_owned(), value.clone());
+        let action = Action::SetAttributes {
+            attributes: attributes.iter().map(owned).collect(),
+            outcome: outcome(&answer, |()| ()),
+        };
+        self.write(invoked_us, action);
+        answer
+    }
+
     /// Reads the queue's attributes, writes them down and gives back the counts among them.
     pub async fn counts(&self, connection: &mut Connection) -> Result<Counts, CallError> {
         let invoked_us = self.recorder.now_us();

@@ -16,8 +16,8 @@ use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crate::limits::body_memory::BodyMemory;
+use hikyaku_metadata::QueueRecord;
 use hikyaku_metadata::TenantId;
-use hikyaku_metadata::{QueueRecord, message_group_partition};
 use hikyaku_queue::{PartitionId, QueueId};
 use hikyaku_raft::Peers;
 use hikyaku_tasks::Supervisor;
@@ -96,15 +96,11 @@ impl Node {
         self.view().collector.get_or_init(|| collector);
     }
 
-    /// The partition of a queue or topic for a message of this group.
+    /// The partition of a topic for a message of this group, or that of a queue in the [`Destination`](hikyaku_queue::Destination) of its copy.
     pub fn partition_for(&self, queue: &QueueRecord, group: Option<&str>) -> PartitionId {
         let descriptor = &queue.descriptor;
         match queue.is_fifo() {
-            true => message_group_partition(
-                descriptor.id,
-                &descriptor.spread,
-                group.unwrap_or_default(),
-            ),
+            true => descriptor.address_of(group.unwrap_or_default()),
             false => self.router().choose(&descriptor.spread).0,
         }
     }

@@ -184,6 +184,16 @@ impl Coded for Descriptor {
     }
 }
 
+impl Coded for hikyaku_queue::Remainder {
+    fn write(&self, writer: &mut Writer) {
+        writer.bytes(&self.encode());
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        Ok(Self::decode(reader.bytes()?)?)
+    }
+}
+
 impl Coded for Extensions {
     fn write(&self, writer: &mut Writer) {
         writer.bytes(&self.encode());

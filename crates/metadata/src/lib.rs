@@ -65,12 +65,14 @@ pub use command::move_task::move_task_blocked::MoveTaskBlocked;
 pub use command::move_task::move_task_reported::MoveTaskReported;
 pub use command::move_task::start_move_task::{StartMoveTask, StartMoveTaskError};
 pub use command::queue::accept_transfers::AcceptTransfers;
+pub use command::queue::adopt_generations::AdoptGenerations;
 pub use command::queue::change_options::{ChangeOptions, ChangeOptionsError};
 pub use command::queue::create_queue::{
     CreateQueue, CreateQueueError, CreateQueueWithin, Created, Hint, PlaceQueue,
 };
 pub use command::queue::delete_queue::{DeleteQueue, DeleteQueueError};
 pub use command::queue::descriptor_delivered::DescriptorDelivered;
+pub use command::queue::handover_reported::HandoverReported;
 pub use command::queue::partition_emptied::PartitionEmptied;
 pub use command::queue::pause_queue::{PAUSED_GROUPS_MAX, PauseQueue, PauseQueueError};
 pub use command::queue::purge_queue::{PurgeQueue, PurgeQueueError};
@@ -122,7 +124,9 @@ pub use grant::decide::{Claim, Verdict, decide};
 pub use grant::restricted::Namesake;
 pub use grant::tags::UNKNOWN_TAG_VALUE;
 pub use grant::{Grant, GrantKind, Parent};
-pub use hikyaku_queue::{Feature, FormatLevel};
+pub use hikyaku_queue::{
+    Feature, FormatLevel, MESSAGE_GROUP_SLOTS, message_group_partition, message_group_slot,
+};
 pub use machine::{Metadata, Outcome};
 pub use placement::balancer::observed::{Observed, PlacementLimits};
 pub use placement::balancer::plan;
@@ -130,10 +134,7 @@ pub use placement::balancer::step::Step;
 pub use placement::first_replicas::{Placement, founding_leaders, founding_placement};
 pub use placement::recovery::next_recovery_step;
 pub use placement::rows::{QUEUES_PER_PARTITION, partition_rows};
-pub use placement::spread::{
-    FIFO_SPREAD, MESSAGE_GROUP_SLOTS, SPREAD_MAX, home_partition, message_group_partition,
-    message_group_slot, spread,
-};
+pub use placement::spread::{FIFO_SPREAD, SPREAD_MAX, home_partition, spread};
 pub use reconcile::LOST_AND_FOUND;
 pub use record::attributes::{AttributeError, AttributeName, Attributes};
 pub use record::certificate::CertificateRecord;
@@ -150,6 +151,7 @@ pub use record::issuer::{
     ISSUER_CA_BYTES_MAX, ISSUER_KEYS_BYTES_MAX, ISSUERS_MAX, IssuerRecord, IssuerSettings,
     KeySource,
 };
+pub use record::kept_width::{HANDOVERS_MAX, KeptWidth};
 pub use record::key_ring::{
     Activation, DATA_KEYS_MAX, DataKeyRecord, KeyRing, WrappedKey, Wrapper,
 };

@@ -12,6 +12,7 @@ use hikyaku_queue::{
 
 use crate::command::Command;
 use crate::command::queue::accept_transfers::AcceptTransfers;
+use crate::command::queue::adopt_generations::AdoptGenerations;
 use crate::command::queue::create_queue::{CreateQueue, Hint, PlaceQueue};
 use crate::command::queue::delete_queue::DeleteQueue;
 use crate::command::queue::set_attributes::SetAttributes;
@@ -77,6 +78,10 @@ impl ClusterState {
         };
         if held.state == QueueState::Deleted {
             return vec![Command::DeleteQueue(DeleteQueue { queue })];
+        }
+        let adoption = AdoptGenerations { held: held.clone() };
+        if adoption.applies_to(record, self) {
+            return vec![Command::AdoptGenerations(adoption)];
         }
         let known = &record.descriptor;
         let partitions = held

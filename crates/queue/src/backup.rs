@@ -37,6 +37,10 @@ pub struct ExportedMessage {
     pub sent_at_ms: Option<u64>,
     /// The name that its latest redrive gave it, from which its id follows.
     pub redriven: Option<Name>,
+    /// Whether it came from another queue, or was scheduled.
+    pub has_moved: bool,
+    /// In a FIFO queue, the messages of an earlier generation come first, whatever their partition.
+    pub generation: u64,
     /// The rest.
     pub state: MessageState,
 }

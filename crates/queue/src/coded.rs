@@ -117,6 +117,40 @@ values! {
     (): |_it, _writer| (), |_reader, _what| Ok(());
 }
 
+/// Seven bits per byte, like a `u64`, whose encoding it shares below 2^64.
+impl Coded for u128 {
+    fn write(&self, writer: &mut Writer) {
+        let mut rest = *self;
+        while rest > u128::from(u64::MAX) {
+            writer.byte(rest as u8 | 0x80);
+            rest >>= 7;
+        }
+        writer.number(rest as u64);
+    }
+
+    fn read(reader: &mut Reader<'_>, what: &'static str) -> Result<Self, DecodeError> {
+        let mut value = 0;
+        for shift in (0..u128::BITS - 7).step_by(7) {
+            let byte = reader.byte(what)?;
+            value |= u128::from(byte & 0x7f) << shift;
+            if byte & 0x80 == 0 {
+                return Ok(value);
+            }
+        }
+        Err(DecodeError::Impossible(what))
+    }
+}
+
+impl<T: Coded> Coded for Box<T> {
+    fn write(&self, writer: &mut Writer) {
+        T::write(self, writer);
+    }
+
+    fn read(reader: &mut Reader<'_>, what: &'static str) -> Result<Self, DecodeError> {
+        T::read(reader, what).map(Self::new)
+    }
+}
+
 impl Coded for PackedName {
     fn write(&self, writer: &mut Writer) {
         writer.number(self.bits());

@@ -12,6 +12,7 @@ use crate::coded::{Coded, fields};
 use crate::descriptor::Descriptor;
 use crate::format::{Feature, FormatLevel};
 use crate::handle::ReceiptHandle;
+use crate::handover::query::HandoverQuery;
 use crate::held_time::HeldTime;
 use crate::ids::{MoveTaskId, Name, ORDINAL_LIMIT, QueueId, RequestId, SubscriptionId};
 use crate::outbox::commands::{Deliver, Destination, Publish, Redirect, Report};
@@ -188,6 +189,8 @@ pub enum Operation {
     Emit(Emit),
     /// Reads or passes the delivery turn of a queue with limits on several partitions.
     Turn(TurnCommand),
+    /// Asks about the former generations of a FIFO queue. A leader with a current descriptor responds without a log entry.
+    QueryHandover(HandoverQuery),
 }
 
 impl Operation {
@@ -235,6 +238,8 @@ impl Operation {
         match self {
             Self::Receive { limit: Some(_), .. } => Feature::ByteLimits.level(),
             Self::UndoReceive { .. } => Feature::UndoReceive.level(),
+            Self::QueryHandover(_) => Feature::FifoHandover.level(),
+            Self::Deliver(deliver) if deliver.follows_a_change() => Feature::FifoHandover.level(),
             Self::Deliver(Deliver { after: Some(_), .. }) => Feature::PipelinedDeliveries.level(),
             Self::Redirect(_) => Feature::OrderedDeadLetters.level(),
             Self::RunTimers | Self::Replay(_) | Self::ReadReplays => of_options,
@@ -299,9 +304,13 @@ impl Operation {
                     .messages
                     .iter()
                     .flat_map(|(_, message)| [&message.message_group, &message.deduplication_id]);
-                ids.map(|text| 20 + text.as_ref().map_or(0, String::len))
-                    .sum()
+                let id_bytes = ids.map(|text| 20 + text.as_ref().map_or(0, String::len));
+                id_bytes.sum::<usize>() + 160 * deliver.pasts.len()
             }
+            Self::QueryHandover(HandoverQuery::Ids(messages)) => messages
+                .iter()
+                .map(|(group, id)| 4 + group.len() + id.len())
+                .sum(),
             Self::Restore(restore) => 320 * restore.messages.len(),
             Self::Redirect(redirect) => 24 * redirect.dead_letters.len(),
             Self::Discard { items, .. } => 10 * items.len(),

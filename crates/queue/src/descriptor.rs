@@ -264,6 +264,7 @@ impl Descriptor {
         }
         if version >= EXTENDED_VERSION {
             descriptor.extensions = Extensions::decode(reader.blob("extensions")?)?;
+            descriptor.check_generations()?;
         }
         reader.finish()?;
         Ok(descriptor)

@@ -22,10 +22,12 @@ mod exact_limits;
 mod extensions;
 mod format;
 mod handle;
+mod handover;
 mod held_time;
 mod holds;
 mod ids;
 mod limits;
+mod message_groups;
 mod messages;
 mod operation;
 mod options;
@@ -57,20 +59,28 @@ pub use descriptor::{
 pub use extensions::{ExtensionTag, Extensions};
 pub use format::{Feature, FormatLevel};
 pub use handle::{HandleKey, HandleSealer, InvalidHandle, ReceiptHandle};
+pub use handover::query::{HandoverQuery, Remainders};
+pub use handover::remainder::{GroupFilter, Remainder};
+pub use handover::{FormerSpread, Generation};
 pub use held_time::{HeldOutage, HeldTime, STEP_MS_MAX, shortest_outage_ms};
-pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, SubscriptionId};
+pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, SubscriptionId, mix};
 pub use limits::{DeliveryLimits, LIMITED_GROUPS_MAX, Limit, Rate};
+pub use message_groups::{
+    MESSAGE_GROUP_SLOTS, message_group_partition, message_group_slot, queue_score,
+};
 pub use messages::live_run::LiveRun;
 pub use options::{
     Backoff, Debounce, MessageOptions, OnExpiry, Priority, QueueOptions, SHORT_DELAY_MAX_MS,
 };
 pub use outbox::backlog_limit::{SKIPPED_COPIES, is_skipped};
 pub use outbox::commands::{
-    Deliver, Destination, Failure, Overflow, Publish, Purpose, Redirect, Report, Route, Subscriber,
-    Target,
+    Deliver, Destination, Failure, Overflow, Publish, Purpose, Redirect, Report, Route, Split,
+    Subscriber, Target,
 };
 pub use outbox::emit::{Emission, Emit, EmitError, EmitRoute};
 pub use outbox::flows::Flow;
+pub use outbox::forwarded::{Forwarded, Past, QUEUE_MESSAGE};
+pub use outbox::split_marks::SplitMarks;
 pub use outbox::statistics::{DeliveryCounts, StatisticsPage, SubscriptionStatus};
 pub use outbox::{Item, Outboxes};
 pub use partition::Partition;

@@ -4,9 +4,12 @@
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
+use crate::descriptor::Descriptor;
 use crate::handle::ReceiptHandle;
+use crate::handover::query::Remainders;
 use crate::ids::{MessageId, Name, QueueId, SubscriptionId};
 use crate::outbox::emit::EmitError;
+use crate::outbox::split_marks::SplitMarks;
 use crate::outbox::statistics::StatisticsPage;
 use crate::replay::ReplayProgress;
 use crate::timer::{TimerError, TimerPage};
@@ -46,6 +49,8 @@ pub struct Effects {
     pub skipped_for: Vec<QueueId>,
     /// Queues whose new descriptor may have visited all their message groups: the leader delays the next one.
     pub regrouped: Vec<QueueId>,
+    /// Whether a message has entered an outbox on its way to another queue: the leader wakes the relay.
+    pub has_forwarded: bool,
 }
 
 /// The move of a message to a dead-letter queue.
@@ -110,6 +115,7 @@ impl Effects {
         self.skipped += more.skipped;
         self.skipped_for.extend(more.skipped_for);
         self.regrouped.extend(more.regrouped);
+        self.has_forwarded |= more.has_forwarded;
     }
 }
 
@@ -236,6 +242,14 @@ pub enum Reply {
         /// What the next page must name.
         fence: u64,
     },
+    /// The send was routed by an earlier generation of a FIFO queue: no effect. Route it by this descriptor.
+    StaleRoute(Box<Descriptor>),
+    /// For each message of the query: its first send, if the partition remembers one.
+    KnownIds(Vec<Option<Sent>>),
+    /// What remains of the former generations.
+    Remainders(Remainders),
+    /// What the partition has taken of an outbox.
+    Marks(SplitMarks),
 }
 
 /// Why a dead letter cannot move back yet, or ever.
@@ -258,7 +272,7 @@ pub struct Sent {
     /// The message's id; for a duplicate, the first one's.
     pub id: MessageId,
     /// `SequenceNumber`, on FIFO queues; for a duplicate, the first one's.
-    pub sequence: Option<u64>,
+    pub sequence: Option<u128>,
     /// Whether the message was dropped as a duplicate.
     pub duplicate: bool,
 }
@@ -275,7 +289,7 @@ pub struct Delivery {
     /// Log time at which the message becomes visible again.
     pub deadline: u64,
     /// `SequenceNumber`, on FIFO queues.
-    pub sequence: Option<u64>,
+    pub sequence: Option<u128>,
     /// The handle to seal for the client.
     pub receipt: ReceiptHandle,
     /// For a message that came from another queue: where it differs from one that was sent to this
@@ -484,6 +498,10 @@ variants!(Reply {
     39 => Revoked { number, usage, next },
     40 => Granted { fence },
     41 => TooLarge { bytes },
+    42 => StaleRoute(descriptor),
+    43 => KnownIds(known),
+    44 => Remainders(remainders),
+    45 => Marks(marks),
     else Received, MoveBlocked
 });
 

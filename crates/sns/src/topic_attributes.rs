@@ -9,7 +9,7 @@ use crate::arn::{FIFO_SUFFIX, TopicArn, is_topic_name};
 use crate::error::SnsError;
 use crate::{delivery_policy, policy};
 
-/// The attributes that can be set, other than `Policy`, `ArchivePolicy` and [`ON_FULL_SUBSCRIBER`]. Positions are stored, so a new one goes last.
+/// The attributes that can be set, other than `Policy`, `ArchivePolicy`, [`SPREAD`] and [`ON_FULL_SUBSCRIBER`]. Positions are stored, so a new one goes last.
 pub const STORED: [&str; 23] = [
     "DisplayName",
     "SignatureVersion",
@@ -39,7 +39,12 @@ pub const STORED: [&str; 23] = [
 /// The attribute, and the tag, that says whether a full subscriber rejects a publish or is skipped.
 pub const ON_FULL_SUBSCRIBER: &str = "Hikyaku.OnFullSubscriber";
 
-/// Its value that skips.
+/// The number of partitions of a FIFO topic. Only its creation can set it.
+pub const SPREAD: &str = "Hikyaku.Spread";
+
+const SPREAD_MAX: u32 = 32;
+
+/// The value of [`ON_FULL_SUBSCRIBER`] that skips.
 pub const SKIP: &str = "Skip";
 const REJECT: &str = "Reject";
 
@@ -70,13 +75,22 @@ impl TopicAttributes {
                 Err(fault) if name == "Policy" => Err(SnsError::invalid(fault)),
                 Err(fault) => Err(SnsError::invalid_attribute(fault)),
             });
-        checked.collect::<Result<_, _>>().map(Self)
+        let attributes = checked.collect::<Result<_, _>>().map(Self)?;
+        if attributes.spread().is_some() && attributes.is_per_group() != Some(true) {
+            return Err(SnsError::invalid_attribute(format!(
+                "{SPREAD}: it requires the FifoThroughputScope MessageGroup"
+            )));
+        }
+        Ok(attributes)
     }
 
     /// Checks a change of these attributes.
     pub fn change(&self, given: BTreeMap<String, String>, is_fifo: bool) -> Result<Self, SnsError> {
         let checked = given.into_iter().map(|(name, value)| {
             let value = check(&name, &value, is_fifo)?;
+            if name == SPREAD {
+                return Err(format!("{SPREAD}: only CreateTopic can set it"));
+            }
             if name == "FifoThroughputScope"
                 && self.is_per_group() == Some(true)
                 && value != "MessageGroup"
@@ -155,6 +169,12 @@ impl TopicAttributes {
         Some(self.get("FifoThroughputScope")? == "MessageGroup")
     }
 
+    /// [`SPREAD`], if it is among them.
+    #[must_use]
+    pub fn spread(&self) -> Option<u32> {
+        self.get(SPREAD)?.parse().ok()
+    }
+
     /// Whether signatures use SHA-256 rather than SHA-1.
     #[must_use]
     pub fn signs_with_sha256(&self) -> bool {
@@ -219,9 +239,12 @@ fn default_of(name: &str, topic: &TopicArn) -> String {
 fn check(name: &str, value: &str, is_fifo: bool) -> Result<String, String> {
     let is_for_fifo = matches!(
         name,
-        "ContentBasedDeduplication" | "FifoThroughputScope" | ARCHIVE_POLICY
+        "ContentBasedDeduplication" | "FifoThroughputScope" | ARCHIVE_POLICY | SPREAD
     );
-    if (!matches!(name, "Policy" | ARCHIVE_POLICY | ON_FULL_SUBSCRIBER) && !STORED.contains(&name))
+    if (!matches!(
+        name,
+        "Policy" | ARCHIVE_POLICY | ON_FULL_SUBSCRIBER | SPREAD
+    ) && !STORED.contains(&name))
         || (is_for_fifo && !is_fifo)
     {
         return Err("AttributeName".to_owned());
@@ -235,6 +258,12 @@ fn check(name: &str, value: &str, is_fifo: bool) -> Result<String, String> {
             .map_or("", |_| value)
             .to_owned()),
         ON_FULL_SUBSCRIBER => check_on_full_subscriber(value).map(|()| value.to_owned()),
+        SPREAD => {
+            let width = integer.filter(|width| (1..=SPREAD_MAX).contains(width));
+            let fault =
+                || format!("{SPREAD}: {value} is not an integer between 1 and {SPREAD_MAX}");
+            width.map(|width| width.to_string()).ok_or_else(fault)
+        }
         "DeliveryPolicy" => delivery_policy::of_topic(value),
         "ContentBasedDeduplication" => boolean(name, value).map(|it| it.to_string()),
         "DisplayName" => {

@@ -59,6 +59,8 @@ pub fn deliver(messages: [SendMessage; 2], first: u64, after: Option<u64>) -> Op
         messages: (first..).zip(messages).collect(),
         capacity: Some(100),
         after,
+        split: None,
+        pasts: Default::default(),
     })
 }
 

@@ -27,10 +27,14 @@ const CRASH_POINT: &str = "crash_point";
 /// The share of aimed crashes that interrupt an append, because few of those tear it.
 const APPEND_SHARE: f64 = 0.15;
 
+/// The share of aimed crashes that interrupt a handover, in a run that has many handovers.
+const HANDOVER_SHARE: f64 = 0.7;
+
 static STATE: Mutex<State> = Mutex::new(State {
     counts: BTreeMap::new(),
     aims: VecDeque::new(),
     disks: Vec::new(),
+    prefers_handovers: false,
 });
 
 struct State {
@@ -40,6 +44,7 @@ struct State {
     aims: VecDeque<Option<&'static str>>,
     /// Each process has a runtime of its own.
     disks: Vec<(runtime::Id, Weak<SimDisk>)>,
+    prefers_handovers: bool,
 }
 
 struct Markers;
@@ -60,9 +65,22 @@ pub fn register_disk(disk: &Arc<SimDisk>) {
     state().disks.push((process, Arc::downgrade(disk)));
 }
 
+/// Aims most crashes at the steps of handovers.
+pub fn prefer_handovers() {
+    state().prefers_handovers = true;
+}
+
 /// Draws a crash point, at which the disk of the next machine to reach it halts.
 pub fn aim_crash(rng: &mut StdRng) -> &'static str {
-    let point = if rng.random_bool(APPEND_SHARE) {
+    let prefers_handovers = state().prefers_handovers;
+    let point = if prefers_handovers && rng.random_bool(HANDOVER_SHARE) {
+        let steps = Vec::from_iter(
+            CRASH_POINTS
+                .iter()
+                .filter(|point| point.starts_with("handover_")),
+        );
+        **steps.choose(rng).expect("a handover has steps")
+    } else if rng.random_bool(APPEND_SHARE) {
         "append_written"
     } else {
         *CRASH_POINTS.choose(rng).expect("there are crash points")

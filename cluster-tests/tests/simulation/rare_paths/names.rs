@@ -45,6 +45,10 @@ pub const RARE_PATHS: &[&str] = &[
     "unread_deliveries_returned",
     // A queue's high-water mark rejects items that an outbox sends again.
     "duplicate_delivery_dropped",
+    // Handovers of FIFO queues.
+    "stale_send_rerouted",
+    "id_found_in_former_partition",
+    "item_found_in_former_partition",
 ];
 
 /// The places at which a crash can be aimed, each named for its procedure and the step that has just ended.
@@ -81,4 +85,16 @@ pub const CRASH_POINTS: &[&str] = &[
     "membership_change_committed",
     // The removal of a replica is in the log, and its checkpoints still exist.
     "membership_replica_forgotten",
+    // The metadata leader has seen a new generation, and no partition has to know it yet.
+    "handover_begun",
+    // A partition's leader has applied a descriptor with a handover.
+    "handover_descriptor_applied",
+    // Between the lookup in the former partitions and the send.
+    "handover_ids_read",
+    "handover_remainders_read",
+    "handover_remainders_stored",
+    "handover_marks_read",
+    // One part of a split batch is taken.
+    "handover_part_delivered",
+    "handover_message_forwarded",
 ];

@@ -2,29 +2,68 @@
 
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::saved_message::Kind;
-use hikyaku_queue::{Destination, Item, Name, Partition, Priority, Purpose, QueueId, Timer};
+use hikyaku_queue::{
+    Destination, ExportedMessage, Item, MessageState, Name, Partition, Priority, Purpose, QueueId,
+    Timer,
+};
 
 pub(super) fn waiting(
     state: &Partition,
     queue: QueueId,
 ) -> impl Iterator<Item = wire::SavedMessage> {
-    state.export(queue).map(move |message| {
-        let it = message.state;
-        let saved = wire::SavedState {
-            priority: (it.priority != Priority::default()).then(|| it.priority.get().into()),
-            due_at_ms: it.due_at_ms,
-            is_scheduled: it.is_scheduled,
-            expires_at_ms: it.expires_at_ms,
-            receive_count: it.receive_count,
-            first_received_at_ms: it.first_received_at_ms,
-            dead_letter_source: it.dead_letter_source,
-            is_expired: it.is_expired,
-            sent_at_ms: message.sent_at_ms,
-            redriven: message.redriven.map_or(0, packed),
-            redriven_partition: message.redriven.map_or(0, |_| state.id().0),
-        };
-        saved_message(queue, message.body, Kind::Waiting(saved))
-    })
+    with_generations(state, queue).map(|(_, message)| message)
+}
+
+/// Like [`waiting`], each with its generation.
+pub(super) fn with_generations(
+    state: &Partition,
+    queue: QueueId,
+) -> impl Iterator<Item = (u64, wire::SavedMessage)> {
+    let all = state.export(queue);
+    all.map(move |message| (message.generation, saved_waiting(state, queue, message)))
+}
+
+/// The same for the messages that came from another queue, and whose bodies reached the partition after an index.
+pub(super) fn moved_since(
+    state: &Partition,
+    queue: QueueId,
+    index: u64,
+) -> impl Iterator<Item = (u64, wire::SavedMessage)> {
+    let all = state.export(queue);
+    let moved = all.filter(move |message| message.has_moved && message.body.index > index);
+    moved.map(move |message| (message.generation, saved_waiting(state, queue, message)))
+}
+
+fn saved_waiting(
+    state: &Partition,
+    queue: QueueId,
+    message: ExportedMessage,
+) -> wire::SavedMessage {
+    let saved = wire::SavedState {
+        sent_at_ms: message.sent_at_ms,
+        ..saved_state(state, message.state, message.redriven)
+    };
+    saved_message(queue, message.body, Kind::Waiting(saved))
+}
+
+fn saved_state(
+    partition: &Partition,
+    state: MessageState,
+    redriven: Option<Name>,
+) -> wire::SavedState {
+    wire::SavedState {
+        priority: (state.priority != Priority::default()).then(|| state.priority.get().into()),
+        due_at_ms: state.due_at_ms,
+        is_scheduled: state.is_scheduled,
+        expires_at_ms: state.expires_at_ms,
+        receive_count: state.receive_count,
+        first_received_at_ms: state.first_received_at_ms,
+        dead_letter_source: state.dead_letter_source,
+        is_expired: state.is_expired,
+        sent_at_ms: None,
+        redriven: redriven.map_or(0, packed),
+        redriven_partition: redriven.map_or(0, |_| partition.id().0),
+    }
 }
 
 pub(super) fn history(
@@ -45,9 +84,28 @@ pub(super) fn items(
     items.map(move |item| saved_item(state, to.queue, item))
 }
 
+/// The same for the forwarded ones only.
+pub(super) fn forwarded_items(
+    state: &Partition,
+    to: Destination,
+    after: u64,
+) -> impl Iterator<Item = wire::SavedMessage> {
+    let items = state.outboxes().items_after(to, after);
+    let forwarded = items.filter(|item| item.purpose == Purpose::Forward);
+    forwarded.map(move |item| saved_item(state, to.queue, item))
+}
+
+/// A forwarded message is saved as if it had arrived.
 pub(super) fn saved_item(state: &Partition, queue: QueueId, item: &Item) -> wire::SavedMessage {
+    if let Some(forwarded) = state.outboxes().forwarded(item) {
+        let saved = wire::SavedState {
+            sent_at_ms: forwarded.past.sent_at_ms,
+            ..saved_state(state, forwarded.past.state.clone(), forwarded.redriven)
+        };
+        return saved_message(queue, item.body(), Kind::Waiting(saved));
+    }
     let purpose = match item.purpose {
-        Purpose::Queue => wire::SavedPurpose::Queue,
+        Purpose::Queue | Purpose::Forward => wire::SavedPurpose::Queue,
         Purpose::Buffer => wire::SavedPurpose::Buffer,
         Purpose::DeadLetter => wire::SavedPurpose::DeadLetter,
         Purpose::Replay => wire::SavedPurpose::Replay,

@@ -4,12 +4,15 @@
 //! Between partitions, messages move only from outboxes to buffers to queues. The stages copy them in that order, so a
 //! message that moves is seen at least once, and the high-water marks of its destination remove the second copy. Nothing in
 //! the cluster is suspended or pinned. Schedules are copied before all of these, so a tick that fires meanwhile is not lost.
+//! `forwarded.rs` has the exception to that direction.
 
 mod bodies;
+mod forwarded;
 mod lists;
 mod messages;
 pub(crate) mod pack_index;
 mod schedules;
+mod sections;
 mod stranded;
 mod writer;
 
@@ -29,10 +32,10 @@ use crate::manifest::{Backup, Contents, FORMAT, Manifest, Section, SectionKind};
 use crate::pace::Pace;
 use crate::repository::{Inventory, Repository};
 use bodies::{BodyReader, StoredBodies};
-use lists::{Lists, write_catalogue};
+use lists::write_catalogue;
 use writer::Writer;
 
-/// The most passes over the partitions. One is repeated only for [`stranded`] items.
+/// The most passes over the partitions. One is repeated only for [`stranded`] items, and for those of [`forwarded`].
 const PASSES_MAX: usize = 3;
 
 /// How to take a backup.
@@ -74,6 +77,18 @@ struct Run<'a, 'b, 'c, C> {
     marks: BTreeMap<(Destination, PartitionId), u64>,
     /// The last item number of each partition in the first pass. Later items were published after the backup began.
     last_numbers: BTreeMap<u32, u64>,
+    /// The items above those marks that the copies of their queues have, by destination and source.
+    listed_marks: BTreeSet<(Destination, PartitionId, u64)>,
+    /// For each outbox, the highest number up to which the queue had taken all items when one of its partitions was copied.
+    split_floors: BTreeMap<(Destination, PartitionId), u64>,
+    /// The sections of messages from generations above 0, each with its generation.
+    later_sections: Vec<(u64, Section)>,
+    /// The log index of each partition's latest copy.
+    copied_at: BTreeMap<PartitionId, u64>,
+    /// The highest item number of each partition up to which forwarded messages are copied from its outboxes.
+    forwarded_through: BTreeMap<u32, u64>,
+    /// Forwarded messages that stalled after the first stage, by partition.
+    late_outboxes: Vec<(u32, Vec<wire::SavedMessage>, StoredBodies)>,
 }
 
 /// Takes a backup. It reuses what an interrupted one has written.
@@ -156,6 +171,12 @@ pub async fn create(
             outboxes: Vec::new(),
             marks: BTreeMap::new(),
             last_numbers: BTreeMap::new(),
+            listed_marks: BTreeSet::new(),
+            split_floors: BTreeMap::new(),
+            later_sections: Vec::new(),
+            copied_at: BTreeMap::new(),
+            forwarded_through: BTreeMap::new(),
+            late_outboxes: Vec::new(),
         };
         let mut created = run.run().await?;
         created.warnings.extend(warning);
@@ -183,13 +204,23 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
     async fn run(mut self) -> Result<Created> {
         let mut last = self.pass().await?;
         for _ in 1..PASSES_MAX {
-            if !self.wait_for_dead_letters(&last.records).await? {
+            if !self.wait_for_dead_letters(&last.records).await? && !self.has_uncertain_items() {
                 break;
             }
             self.discard_pass();
             last = self.pass().await?;
         }
-        let warnings = self.list_outboxes(&last.records).await?;
+        // A restore follows the order of the sections.
+        self.later_sections
+            .sort_by_key(|(generation, _)| *generation);
+        let later = self.later_sections.drain(..).map(|(_, section)| section);
+        self.manifest.sections.extend(later);
+        let has_uncertain_items = self.has_uncertain_items();
+        let mut warnings = self.list_outboxes(&last.records).await?;
+        self.list_late_outboxes().await?;
+        if has_uncertain_items {
+            warnings.push("copies for a FIFO queue that has changed its spread were delayed, so some may be saved twice".to_owned());
+        }
         self.finish(last, warnings).await
     }
 
@@ -202,6 +233,11 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         self.missing_debounced = 0;
         self.outboxes.clear();
         self.marks.clear();
+        self.listed_marks.clear();
+        self.split_floors.clear();
+        self.later_sections.clear();
+        self.forwarded_through.clear();
+        self.late_outboxes.clear();
     }
 
     /// Runs the stages. The catalogue is read last, so that it has the queue and the data key of every message.
@@ -216,6 +252,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             );
             self.copy_outboxes(partition).await?;
         }
+        self.wait_for_split_outboxes().await?;
         let queues = self.catalogue.records.queues.values();
         let buffers: Vec<_> = queues
             .filter(|queue| match queue.role() {
@@ -244,7 +281,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         self.pace.step("catalogue", 0, 0);
         let last = catalogue::of_cluster(self.cluster, self.pace).await?;
         self.check_cluster(&last.cluster)?;
-        Ok(last)
+        self.copy_forwarded(last).await
     }
 
     /// `None` if `only_with_outboxes` and it has none.
@@ -296,6 +333,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             .as_ref()
             .map_or(0, |state| state.outboxes().last_number());
         self.last_numbers.entry(partition).or_insert(last_number);
+        self.forwarded_through.insert(partition, last_number);
         let Some(state) = state else {
             return Ok(());
         };
@@ -318,10 +356,20 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             return Ok(());
         };
         for ((to, source), mark) in &mut self.marks {
-            if to.partition == state.id() && is_wanted(&to.queue) {
-                *mark = state.high_water_mark(to.queue, *source);
+            if !is_wanted(&to.queue) {
+                continue;
             }
+            if to.partition == state.id() {
+                *mark = state.high_water_mark(to.queue, *source).max(*mark);
+            }
+            let split_marks = state.split_marks(*to, *source);
+            let floor = self.split_floors.entry((*to, *source)).or_default();
+            *floor = split_marks.floor().max(*floor);
+            let listed = split_marks.listed().iter();
+            self.listed_marks
+                .extend(listed.map(|number| (*to, *source, *number)));
         }
+        self.copied_at.insert(state.id(), state.applied().index);
         let queues: Vec<_> = state.queues().filter(is_wanted).collect();
         let all = queues
             .iter()
@@ -334,9 +382,10 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         let history = queues.iter().flat_map(|it| messages::history(&state, *it));
         self.list(SectionKind::History, partition, history, &bodies)
             .await?;
-        let waiting = queues.iter().flat_map(|it| messages::waiting(&state, *it));
-        self.list(SectionKind::Messages, partition, waiting, &bodies)
-            .await
+        let waiting = queues
+            .iter()
+            .flat_map(|queue| messages::with_generations(&state, *queue));
+        self.list_by_generation(partition, waiting, &bodies).await
     }
 
     /// A debounced message that is replaced after the snapshot has lost its body, and the snapshot lacks its replacement.
@@ -355,59 +404,6 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             .flat_map(|queue| messages::waiting(state, queue))
             .filter(|message| bodies.find(message.name).is_none())
             .count()
-    }
-
-    /// Lists the outbox items that their queues had not taken when they were copied. Returns warnings.
-    async fn list_outboxes(&mut self, records: &Records) -> Result<Vec<String>> {
-        let mut stranded = 0;
-        for (state, bodies) in std::mem::take(&mut self.outboxes) {
-            let dead_letters = self.as_dead_letters(&state, records);
-            stranded += dead_letters.len();
-            let outboxes = state.outboxes().ends();
-            let marks: Vec<_> = outboxes
-                .map(|(to, ..)| (to, self.marks[&(to, state.id())]))
-                .collect();
-            let items = marks
-                .into_iter()
-                .flat_map(|(to, mark)| messages::items(&state, to, mark));
-            self.list(
-                SectionKind::Outboxes,
-                state.id().0,
-                items.chain(dead_letters),
-                &bodies,
-            )
-            .await?;
-        }
-        let warning = format!(
-            "publishes for deleted queues that are saved as dead letters, some possibly twice: {stranded}"
-        );
-        Ok(Vec::from_iter((stranded > 0).then_some(warning)))
-    }
-
-    /// Adds a section with those messages whose bodies are stored.
-    async fn list(
-        &mut self,
-        kind: SectionKind,
-        partition: u32,
-        messages: impl Iterator<Item = wire::SavedMessage>,
-        bodies: &StoredBodies,
-    ) -> Result<()> {
-        let mut lists = Lists::default();
-        for message in messages {
-            if let Some(place) = bodies.find(message.name) {
-                *self.counts.entry((message.queue, kind)).or_default() += 1;
-                lists.push(message, place, &mut self.writer).await?;
-            }
-        }
-        let lists = lists.finish(&mut self.writer).await?;
-        if !lists.is_empty() {
-            self.manifest.sections.push(Section {
-                kind,
-                partition,
-                lists,
-            });
-        }
-        Ok(())
     }
 
     async fn finish(self, mut last: Catalogue, mut warnings: Vec<String>) -> Result<Created> {

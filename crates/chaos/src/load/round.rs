@@ -17,8 +17,10 @@ use super::queues::Queue;
 use super::topics::Fanout;
 use crate::client::Connection;
 use crate::history::{History, Mark};
+use crate::plan::Rules;
 use crate::recorder::Recorder;
 use crate::session::{Session, millis};
+use crate::spread_changes::change_spread;
 use crate::workload::{Consumption, Dial, ReconnectingClient};
 
 /// A round ends after this time, or after [`ROUND_MESSAGES`].
@@ -27,6 +29,9 @@ const ROUND_MESSAGES: u32 = 100_000;
 
 /// Producers stop at this multiple of a round's messages, if the next round cannot start.
 const OVERRUN: u64 = 5;
+
+/// Between two changes of a FIFO queue's spread. Faults are further apart, so that each meets a handover.
+const SPREAD_INTERVAL: Duration = Duration::from_secs(8);
 
 const CONSUMERS_PER_PRODUCER: u64 = 2;
 
@@ -89,6 +94,15 @@ impl Round {
         }
         queues.extend(fanout.queues);
         for queue in &queues {
+            if session.plan.rules != Rules::Sqs && queue.target.queue.ends_with(".fifo") {
+                let stop = stop_producers.subscribe();
+                clients.spawn(change_spread(
+                    queue.target.clone(),
+                    queue.connection(),
+                    SPREAD_INTERVAL,
+                    stop,
+                ));
+            }
             for _ in 0..CONSUMERS_PER_PRODUCER * pace.producers {
                 let client = ReconnectingClient::new(queue.connector.clone(), queue.target.clone());
                 let stop = Arc::clone(&stop_consumers);

@@ -65,6 +65,8 @@ pub struct Traffic {
     pub delivered: u64,
     /// Acknowledged deletes.
     pub deleted: u64,
+    /// Acknowledged changes of the spread or the deduplication scope of a FIFO queue.
+    pub spread_changes: u64,
     /// All requests.
     pub requests: u64,
     /// Requests with an error, for all their entries or some.
@@ -122,7 +124,10 @@ impl Findings {
                 let acknowledged = entries.iter().filter(|it| it.outcome.ok().is_some());
                 published.extend(acknowledged.map(|it| it.content.digest));
             }
-            if has_failed(&operation.action) {
+            if let Action::SetAttributes { outcome, .. } = &operation.action {
+                // Older releases reject them, which is no failure of the cluster.
+                self.traffic.spread_changes += u64::from(outcome.ok().is_some());
+            } else if has_failed(&operation.action) {
                 self.traffic.failed_requests += 1;
             } else if matches!(
                 operation.action,

@@ -4,6 +4,7 @@
 //! All of it may be repeated without harm, so a new leader starts over from the replicated state.
 
 mod group_members;
+pub mod handovers;
 mod pending_calls;
 pub mod reconciler;
 pub mod redrive;

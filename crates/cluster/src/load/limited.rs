@@ -2,8 +2,8 @@
 
 use std::sync::Arc;
 
-use hikyaku_metadata::{QueueRecord, QueueRole, TenantId};
-use hikyaku_queue::{DeduplicationScope, PartitionId, QueueId, QueueKind};
+use hikyaku_metadata::{KeptWidth, QueueRecord, QueueRole, TenantId};
+use hikyaku_queue::{PartitionId, QueueId, QueueKind};
 
 use super::cluster_load::ClusterLoad;
 
@@ -71,12 +71,14 @@ fn remedy(record: &QueueRecord, nodes: usize) -> &'static str {
         _ if record.needs_one_partition() => {
             "its flow control keeps it on one partition; divide its traffic among several queues"
         }
-        QueueKind::Fifo {
-            dedup_scope: DeduplicationScope::Queue,
-        } => "create a queue with `DeduplicationScope=messageGroup` in its place",
-        QueueKind::Fifo { .. } => {
-            "a FIFO queue keeps the partitions of its creation; create a new queue in its place"
-        }
+        QueueKind::Fifo { .. } => match record.kept_width() {
+            Some(KeptWidth::QueueScope) => "set its `DeduplicationScope` to `messageGroup`",
+            Some(_) => "`hikyaku queue show` says why it keeps its width",
+            None if record.settings.spread_width > 0 => "raise or remove its `Hikyaku.Spread`",
+            None => {
+                "it widens by itself in a finalized cluster, while all nodes run and one is quieter; a single message group cannot use more partitions"
+            }
+        },
         QueueKind::Standard if record.spreads_automatically() => {
             "it widens by itself while all nodes run and one is quieter, or after up to 20 minutes if its tenant has caused many changes; otherwise add nodes, and check `cluster.grow_queues`"
         }

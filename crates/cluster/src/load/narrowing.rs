@@ -154,6 +154,7 @@ impl Narrowing {
     }
 }
 
+/// A FIFO queue does not narrow by itself, because each change delays deliveries and makes sends more expensive for a while.
 fn may_narrow(record: &QueueRecord) -> bool {
-    matches!(record.mobility(), Mobility::KeepsHome | Mobility::Free)
+    !record.is_fifo() && matches!(record.mobility(), Mobility::KeepsHome | Mobility::Free)
 }

@@ -357,7 +357,9 @@ impl<'a> Draft<'a> {
         }
         let record = self.state.queue(queue)?;
         let is_paid_for = self.only_owner.is_none_or(|owner| owner == record.tenant);
-        (is_paid_for && record.mobility() != Mobility::Fixed).then_some(record)
+        let is_supported =
+            !record.is_fifo() || self.state.formats().supports(Feature::FifoHandover);
+        (is_paid_for && is_supported && record.mobility() != Mobility::Fixed).then_some(record)
     }
 
     /// The queues that have one of these partitions as their only one and may leave it, the heaviest first.

@@ -24,6 +24,7 @@ use hikyaku_raft::{Group, GroupSpec, Machine, OpenGroupError, OtherCluster, Raft
 use hikyaku_tasks::Task;
 use tokio::sync::Mutex;
 
+use crate::controller::handovers::supervise_handovers;
 use crate::controller::reconciler::Reconciler;
 use crate::controller::redrive::supervise_redrives;
 use crate::controller::replica_balancer::ReplicaBalancer;
@@ -463,6 +464,7 @@ impl LocalReplicas {
             }),
             supervisor.spawn_restarting("reconciler", reconciler, Reconciler::run),
             supervisor.spawn_restarting("redrives", self.view.clone(), supervise_redrives),
+            supervisor.spawn_restarting("handovers", self.view.clone(), supervise_handovers),
             supervisor.spawn_restarting("metadata_leader", controller, Controller::run),
             supervisor.spawn_restarting("replica_balancer", balancer, ReplicaBalancer::run),
             supervisor.spawn_restarting("spread_scaler", spreads, SpreadBalancer::run),

@@ -25,6 +25,7 @@ pub mod stored_bytes;
 pub use error::CallError;
 pub use in_flight::MAX_AGE as IN_FLIGHT_MAX_AGE;
 pub use request::Request;
+pub(crate) use shared_calls::PartReply;
 
 use std::pin::pin;
 use std::sync::{Arc, OnceLock};
@@ -200,7 +201,7 @@ impl Router {
     pub(crate) async fn call_with_others(
         self: &Arc<Self>,
         request: Request,
-    ) -> Result<Reply, CallError> {
+    ) -> Result<PartReply, CallError> {
         self.shared_calls.call(self, request).await
     }
 

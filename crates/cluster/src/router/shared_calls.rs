@@ -39,7 +39,21 @@ const BYTES_MAX: usize = 48 << 10;
 /// What a message or a receipt handle counts towards that limit besides its body: about the longest ids.
 const ITEM_BYTES: usize = 400;
 
-type Response = BoxFuture<'static, Result<Arc<Reply>, CallError>>;
+type Response = BoxFuture<'static, Result<Arc<PartReply>, CallError>>;
+
+/// The response to a part of a batch.
+pub(crate) struct PartReply {
+    pub reply: Reply,
+    /// With [`Reply::StaleRoute`], the part itself, which its caller has to route again.
+    pub rejected: Option<Box<Request>>,
+}
+
+impl PartReply {
+    pub fn of(reply: Reply, request: Request) -> Self {
+        let rejected = matches!(reply, Reply::StaleRoute(_)).then(|| Box::new(request));
+        Self { reply, rejected }
+    }
+}
 
 /// The parts that may share a command.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -88,18 +102,18 @@ pub trait Sender: Send + Sync + 'static {
 
 impl SharedCalls {
     /// Runs a send or a delete that is a part of a larger batch, and returns the results of that part.
-    pub async fn call(
+    pub(crate) async fn call(
         &self,
         sender: &Arc<impl Sender>,
         request: Request,
-    ) -> Result<Reply, CallError> {
+    ) -> Result<PartReply, CallError> {
         let bytes_max = BYTES_MAX.min(sender.batch_bytes() / 2);
         let Some(key) = key_of(&request).filter(|_| bytes_of(&request) <= bytes_max / 2) else {
-            return sender.send(&request).await;
+            return Ok(PartReply::of(sender.send(&request).await?, request));
         };
         let (place, has_company) = self.enter(key);
         if !has_company {
-            return sender.send(&request).await;
+            return Ok(PartReply::of(sender.send(&request).await?, request));
         }
         let (positions, response) = place.add(sender, request, bytes_max);
         Ok(part_of(&*response.await?, positions))
@@ -188,11 +202,14 @@ async fn send_when_closed(
     sender: Arc<impl Sender>,
     request: Arc<Mutex<Option<Request>>>,
     closed: oneshot::Receiver<()>,
-) -> Result<Arc<Reply>, CallError> {
+) -> Result<Arc<PartReply>, CallError> {
     tokio::time::timeout(WAIT_MAX, closed).await.ok();
     let request = request.lock().take();
     let request = request.expect("only this future takes the request");
-    Ok(Arc::new(sender.send(&request).await?))
+    Ok(Arc::new(PartReply::of(
+        sender.send(&request).await?,
+        request,
+    )))
 }
 
 /// `None` for a request that needs a command of its own.
@@ -241,10 +258,25 @@ fn append(request: &mut Request, part: Request) -> Range<usize> {
 }
 
 /// The results at these positions. A reply without results applies to every part.
-fn part_of(reply: &Reply, positions: Range<usize>) -> Reply {
-    match reply {
-        Reply::Sent(results) => Reply::Sent(results[positions].to_vec()),
-        Reply::Deleted(results) => Reply::Deleted(results[positions].to_vec()),
+fn part_of(whole: &PartReply, positions: Range<usize>) -> PartReply {
+    let reply = match &whole.reply {
+        Reply::Sent(results) => Reply::Sent(results[positions.clone()].to_vec()),
+        Reply::Deleted(results) => Reply::Deleted(results[positions.clone()].to_vec()),
         reply => reply.clone(),
-    }
+    };
+    let rejected = whole.rejected.as_ref().and_then(|request| {
+        let Operation::Send { messages } = &request.operation else {
+            return None;
+        };
+        let messages = messages[positions.clone()].to_vec();
+        Some(Box::new(Request {
+            bodies: request.bodies[positions].to_vec(),
+            ..Request::new(
+                request.partition,
+                request.queue,
+                Operation::Send { messages },
+            )
+        }))
+    });
+    PartReply { reply, rejected }
 }

@@ -6,6 +6,7 @@
 use hikyaku_cluster::StorageCharge;
 use hikyaku_cluster::extension::StoredBytes;
 use hikyaku_metadata::{QueueRecord, TenantId};
+use hikyaku_queue::{Item, Purpose};
 
 use crate::Delivery;
 
@@ -33,7 +34,11 @@ impl<'a> Quota<'a> {
     }
 
     /// Whether an item may be delivered now. If so, it counts with its rendered size.
-    pub fn admit(self, size_bytes: u32) -> bool {
+    pub fn admit(self, item: &Item, size_bytes: u32) -> bool {
+        // A move between the owner's queues needs no room.
+        if item.purpose == Purpose::Forward {
+            return true;
+        }
         let has_room =
             |charge: StorageCharge| charge.messages.saturating_sub(charge.definitions) < self.limit;
         self.stored

@@ -2,7 +2,9 @@
 
 mod abandon;
 mod backlog;
+mod batch;
 mod lost;
+mod split;
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -12,18 +14,15 @@ use bytes::Bytes;
 use hikyaku_backoff::Backoff;
 use hikyaku_cluster::extension::{DELIVERED_MAX, Request};
 use hikyaku_cluster::{CallError, ControlUnavailable, KeyError, Node, PartitionHandle};
-use hikyaku_metadata::{AcceptTransfers, QueueRecord};
-use hikyaku_queue::{
-    DeduplicationScope, Deliver, Destination, Flow, Item, Operation, Purpose, QueueId, QueueKind,
-    Reply, Report, SendMessage,
-};
+use hikyaku_metadata::QueueRecord;
+use hikyaku_queue::{Destination, Flow, Item, Operation, Purpose, QueueId, Report};
 use tokio::time::Instant;
 
 use super::admission::Quota;
-use super::metering::meter;
 use super::shared::{Relays, WINDOW_BYTES};
 use crate::Delivery;
-use crate::topics::render::{QUEUE_MESSAGE, render};
+use crate::topics::render::QUEUE_MESSAGE;
+use batch::Rendered;
 
 /// The most bytes in an ordinary batch; a single item always fits.
 const BATCH_BYTES_MAX: usize = 512 << 10;
@@ -169,7 +168,10 @@ impl Lane<'_> {
         }
         // Without room, no turn is taken and no body is read.
         let quota = Quota::of(&queue, self.delivery).await;
-        if quota.is_some_and(|quota| !quota.admit(0)) {
+        if quota
+            .zip(batch.first())
+            .is_some_and(|(quota, (first, _))| !quota.admit(first, 0))
+        {
             return Err(Stall::Quota);
         }
         let (catalogue, owner) = (self.node.catalogue(), queue.tenant);
@@ -241,55 +243,25 @@ impl Lane<'_> {
             self.drop_lost(to, &batch).await?;
             return Ok(());
         }
-        let (mut messages, mut bodies) = self.render(&queue, &batch, published).await?;
-        let admitted = messages
-            .iter()
-            .take_while(|(_, message)| quota.is_none_or(|quota| quota.admit(message.size_bytes)))
-            .count();
+        let mut rendered = self.render(&queue, &batch, published).await?;
+        let admitted = rendered.iter().take_while(|rendered| {
+            quota.is_none_or(|quota| quota.admit(&rendered.item, rendered.message.size_bytes))
+        });
+        let admitted = admitted.count();
         if admitted == 0 {
             return Err(Stall::Quota);
         }
         batch.truncate(admitted);
-        messages.truncate(admitted);
-        bodies.truncate(admitted);
-        let is_buffer = batch
-            .iter()
-            .any(|(item, _)| item.purpose == Purpose::Buffer);
-        let deliver = Operation::Deliver(Deliver {
-            source: self.source.partition(),
-            messages,
-            capacity: is_buffer.then_some(self.delivery.config.backlog_messages),
-            after: self.after,
-        });
-        let request = Request {
-            descriptor_version: queue.descriptor.version,
-            bodies,
-            ..Request::new(to.partition, to.queue, deliver)
-        };
-        on_sent(batch[admitted - 1].0.number);
-        match self.node.router().call(&request).await?.reply {
-            Reply::Delivered { inserted } => {
-                let inserted = inserted as usize;
-                if inserted < batch.len() {
-                    tracing::trace!(target: "rare_path", "duplicate_delivery_dropped");
-                }
-                meter(self.delivery, &queue, &batch, &request.operation, inserted);
-                self.note_taken(to, &batch);
-                Ok(())
-            }
-            Reply::Outdated => Err(Stall::EarlierBatch),
-            Reply::AtCapacity if is_buffer => Err(Stall::BufferFull),
-            Reply::AtCapacity => Err(Stall::TooManyGroups),
-            Reply::TakesNoSends => {
-                let (queue, partition) = (to.queue, to.partition);
-                self.node
-                    .control()
-                    .execute(AcceptTransfers { queue, partition })
-                    .await?;
-                Err(Stall::Moved)
-            }
-            _ => Err(CallError::Unavailable { no_effect: false }.into()),
+        rendered.truncate(admitted);
+        if let Some(generation) = queue.descriptor.generation() {
+            // Boxed, because it would enlarge the future of every lane.
+            Box::pin(self.deliver_split(&queue, &generation, to, rendered)).await?;
+        } else {
+            on_sent(batch[admitted - 1].0.number);
+            self.deliver(&queue, to.partition, None, rendered).await?;
         }
+        self.note_taken(to, &batch);
+        Ok(())
     }
 
     /// The queue's record. Only the metadata leader knows that a queue is deleted, rather than new.
@@ -305,14 +277,14 @@ impl Lane<'_> {
             .ok_or(CallError::QueueGone)?)
     }
 
-    /// Reads and decrypts the bodies of the first items of a batch. If the batch begins with items whose key is gone for
+    /// Reads and decrypts the bodies of the first items of a batch, with their times of sending. If the batch begins with items whose key is gone for
     /// good, it returns their number instead.
-    async fn read(self, batch: &[(Item, u64)]) -> Result<(Vec<Bytes>, usize), Stall> {
+    async fn read(self, batch: &[(Item, u64)]) -> Result<(Vec<(u64, Bytes)>, usize), Stall> {
         let names = batch.iter().map(|(item, _)| item.body());
         let (mut bodies, mut erased) = (Vec::with_capacity(batch.len()), 0);
-        for (_, mut body) in self.source.read_published(names, usize::MAX).await {
+        for (sent_at_ms, mut body) in self.source.read_published(names, usize::MAX).await {
             match self.node.keys().open(&mut body).await {
-                Ok(()) if erased == 0 => bodies.push(body),
+                Ok(()) if erased == 0 => bodies.push((sent_at_ms, body)),
                 Err(KeyError::Erased(_)) if bodies.is_empty() => erased += 1,
                 Err(error) if error.is_temporary() && bodies.is_empty() && erased == 0 => {
                     return Err(Stall::Key);
@@ -321,84 +293,6 @@ impl Lane<'_> {
             }
         }
         Ok((bodies, erased))
-    }
-
-    /// Renders the first items of a batch. It stops at one that cannot be read: the high-water mark must not pass it.
-    async fn render(
-        self,
-        queue: &QueueRecord,
-        batch: &[(Item, u64)],
-        published: Vec<Bytes>,
-    ) -> Result<(Vec<(u64, SendMessage)>, Vec<Bytes>), Stall> {
-        let sealer = self
-            .node
-            .keys()
-            .sealer(queue.tenant)
-            .await
-            .map_err(|_| Stall::Key)?;
-        let mut budget = Budget::new(self.batch_bytes());
-        let rendered = batch
-            .iter()
-            .zip(published)
-            .map_while(|((item, sequence), body)| {
-                let (message, body) = render(item, *sequence, &body, queue)?;
-                let delay_ms = message.delay_ms.or_else(|| self.delay_ms(item, queue));
-                let deduplication_id = self.scoped_id(item, &message);
-                let message = SendMessage {
-                    delay_ms,
-                    deduplication_id,
-                    ..message
-                };
-                let body = match &sealer {
-                    Some(sealer) => sealer.seal(&body),
-                    None => Bytes::from(body),
-                };
-                budget
-                    .take(body.len())
-                    .then_some(((item.number, message), body))
-            });
-        let (mut messages, bodies): (Vec<_>, Vec<_>) = rendered.unzip();
-        if let Some(sealer) = &sealer {
-            for id in messages
-                .iter_mut()
-                .filter_map(|(_, message)| message.deduplication_id.as_mut())
-            {
-                sealer.hash(queue, id).map_err(|_| Stall::Key)?;
-            }
-        }
-        match messages.is_empty() {
-            true => Err(Stall::Unreadable),
-            false => Ok((messages, bodies)),
-        }
-    }
-
-    /// A topic that deduplicates per message group allows one id in several, and a deleted topic may have been such a one.
-    fn scoped_id(self, item: &Item, message: &SendMessage) -> Option<String> {
-        let id = message.deduplication_id.as_ref()?;
-        let per_group = QueueKind::Fifo {
-            dedup_scope: DeduplicationScope::MessageGroup,
-        };
-        let is_per_group = self
-            .node
-            .catalogue()
-            .get(item.topic)
-            .is_none_or(|topic| topic.descriptor.kind == per_group);
-        Some(
-            match message.message_group.as_ref().filter(|_| is_per_group) {
-                Some(group) => format!("{group} {id}"),
-                None => id.clone(),
-            },
-        )
-    }
-
-    /// The delay that keeps the copy of a replay from being visible before its original, unless the queue's own does that.
-    fn delay_ms(self, item: &Item, queue: &QueueRecord) -> Option<u64> {
-        if item.purpose != Purpose::Replay || queue.is_fifo() {
-            return None;
-        }
-        let (group, now_ms) = (self.source.group(), self.source.now_ms().unwrap_or(0));
-        let delay_ms = group.with_machine(|machine| machine.0.remaining_delay_ms(item, now_ms));
-        delay_ms.filter(|delay_ms| *delay_ms > queue.descriptor.delay_ms)
     }
 
     /// Passes items that can never be read, such as those of a deleted publisher.
@@ -460,7 +354,7 @@ impl Lane<'_> {
             match purpose {
                 Purpose::Queue => counts.delivered += 1,
                 Purpose::DeadLetter => counts.dead_lettered += 1,
-                Purpose::Buffer | Purpose::Replay => {}
+                Purpose::Buffer | Purpose::Replay | Purpose::Forward => {}
             }
         }
     }

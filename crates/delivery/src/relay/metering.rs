@@ -1,7 +1,7 @@
 //! Counts deliveries in the usage of their source.
 
 use hikyaku_metadata::{Feature, QueueRecord};
-use hikyaku_queue::{Item, Operation};
+use hikyaku_queue::{Item, Operation, Purpose};
 
 use crate::Delivery;
 
@@ -10,7 +10,7 @@ use crate::Delivery;
 pub(super) fn meter(
     delivery: &Delivery,
     queue: &QueueRecord,
-    batch: &[(Item, u64)],
+    batch: &[Item],
     delivered: &Operation,
     inserted: usize,
 ) {
@@ -29,10 +29,15 @@ pub(super) fn meter(
     let skipped = batch.len().saturating_sub(inserted);
     let messages = deliver.messages[skipped..].iter();
     let mut sizes = messages.map(|(_, message)| u64::from(message.size_bytes));
-    for items in batch[skipped..].chunk_by(|(one, _), (next, _)| one.topic == next.topic) {
-        let source = delivery.node.catalogue().get(items[0].0.topic);
+    let key = |item: &Item| (item.topic, item.purpose == Purpose::Forward);
+    for items in batch[skipped..].chunk_by(|one, next| key(one) == key(next)) {
+        let source = delivery.node.catalogue().get(items[0].topic);
         let payer = source.as_deref().unwrap_or(queue);
         let bytes = sizes.by_ref().take(items.len()).sum();
+        // A move between queues is no delivery.
+        if items[0].purpose == Purpose::Forward {
+            continue;
+        }
         delivery
             .records
             .meter()

@@ -5,7 +5,7 @@ use std::sync::{Arc, MutexGuard};
 
 use hikyaku_cluster::PartitionHandle;
 use hikyaku_cluster::extension::StoredBytes;
-use hikyaku_queue::{DeliveryCounts, Destination, PartitionId};
+use hikyaku_queue::{DeliveryCounts, Destination, PartitionId, SplitMarks};
 use hikyaku_tasks::Mutex;
 use tokio::sync::{Notify, Semaphore};
 
@@ -45,6 +45,8 @@ pub struct PartitionRelay {
     pub(super) backlogged_lanes: Arc<()>,
     /// The highest number that each destination has taken, until it is trimmed.
     taken: Mutex<BTreeMap<Destination, u64>>,
+    /// For each outbox of a queue that has changed its spread: a generation, and what the queue had taken before it.
+    earlier_marks: Mutex<BTreeMap<Destination, (u64, SplitMarks)>>,
 }
 
 impl Relays {
@@ -56,6 +58,7 @@ impl Relays {
             window: Semaphore::new(WINDOW_BYTES as usize),
             backlogged_lanes: Arc::default(),
             taken: Mutex::default(),
+            earlier_marks: Mutex::default(),
         };
         Self {
             partitions: (0..partitions).map(relay).collect(),
@@ -78,6 +81,10 @@ impl Relays {
 impl PartitionRelay {
     pub(super) fn taken(&self) -> MutexGuard<'_, BTreeMap<Destination, u64>> {
         self.taken.lock()
+    }
+
+    pub(super) fn earlier_marks(&self) -> MutexGuard<'_, BTreeMap<Destination, (u64, SplitMarks)>> {
+        self.earlier_marks.lock()
     }
 
     pub(super) fn taken_by(&self, destination: Destination) -> u64 {

@@ -16,7 +16,7 @@ use hikyaku_sns::endpoint::Protocol;
 use hikyaku_sns::message::TopicFacts;
 use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use hikyaku_sns::topic_attributes::check_on_full_subscriber;
-use hikyaku_sns::topic_attributes::{ON_FULL_SUBSCRIBER, SKIP, STORED, TopicAttributes};
+use hikyaku_sns::topic_attributes::{ON_FULL_SUBSCRIBER, SKIP, SPREAD, STORED, TopicAttributes};
 use hikyaku_sqs::queue_attributes::option_tags::near_miss;
 
 use crate::webhooks::endpoint::redacted;
@@ -42,6 +42,8 @@ pub fn attributes_of(topic: &QueueRecord) -> TopicAttributes {
         Some((name, String::from_utf8_lossy(value).into_owned()))
     });
     let all = tagged.chain([("Policy", topic.settings.policy.clone())]);
+    let width = topic.settings.spread_width;
+    let all = all.chain((width > 0).then(|| (SPREAD, width.to_string())));
     let set = all.filter(|(_, value)| !value.is_empty());
     TopicAttributes(set.map(|(name, value)| (name.to_owned(), value)).collect())
 }
@@ -57,6 +59,7 @@ pub fn to_metadata(change: &TopicAttributes) -> Attributes {
         max_message_bytes: change.message_bytes_max(),
         content_based_deduplication: change.deduplicates_by_content(),
         deduplication_scope: change.is_per_group().map(scope),
+        spread_width: change.spread(),
         ..Attributes::default()
     };
     for (name, tag) in tags() {

@@ -11,7 +11,7 @@ use hikyaku_sqs::message::trace::counted_trace_bytes;
 use crate::routing::message::{self as routed, OVERFLOW, ROUTED};
 
 /// The format of an item whose body is a message of a queue. No [`Format`] has this byte.
-pub(crate) const QUEUE_MESSAGE: u8 = u8::MAX;
+pub(crate) const QUEUE_MESSAGE: u8 = queue::QUEUE_MESSAGE;
 
 /// Turns a published body into a message of a queue; `None` if it cannot be decoded. `sequence` is the `SequenceNumber` of
 /// its publish.
@@ -48,7 +48,7 @@ pub fn render(
         Purpose::DeadLetter => {
             publication.for_dead_letter_queue(recipient, MessageId(id.0), queue.is_fifo())
         }
-        Purpose::Queue | Purpose::Replay => {
+        Purpose::Queue | Purpose::Replay | Purpose::Forward => {
             publication.for_queue(recipient, MessageId(id.0), queue.is_fifo())
         }
     };

@@ -32,8 +32,9 @@ pub fn describe(
     let Some((partition, name)) = redriven else {
         return Some((message, body));
     };
-    stored.id.0 = message.id.redriven(partition, name).0;
-    Some((message, stored.encode()))
+    let id = message.id.redriven(partition, name);
+    stored.id.0 = id.0;
+    Some((SendMessage { id, ..message }, stored.encode()))
 }
 
 fn message(id: [u8; 16], size_bytes: u32, group: Option<&str>) -> SendMessage {

@@ -1,7 +1,9 @@
 //! `ListQueueNumbers`.
 
-use hikyaku_admin_api::QueueStats;
 use hikyaku_admin_api::operations::{ListQueueNumbers, QueuePage};
+use hikyaku_admin_api::{Handover, QueueStats};
+use hikyaku_metadata::{KeptWidth, QueueRecord};
+use hikyaku_queue::{Descriptor, GroupFilter};
 use hikyaku_sqs::error::SqsError;
 
 use super::call::Call;
@@ -53,6 +55,11 @@ pub(super) async fn list(
             paused_message_groups: Some(record.descriptor.paused.message_groups.clone()),
             restoring_from: record.restoring_from(),
             partitions: Some(record.descriptor.visited().count()),
+            handovers: record
+                .descriptor
+                .is_handing_over()
+                .then(|| handovers(&record.descriptor)),
+            keeps_width: keeps_width(record),
             encrypted: Some(encrypted),
             may_have_plaintext: Some(!has_always_encrypted),
         }
@@ -68,6 +75,36 @@ pub(super) async fn list(
             .iter()
             .all(|record| numbers.covers(&record.descriptor)),
     })
+}
+
+fn handovers(descriptor: &Descriptor) -> Vec<Handover> {
+    let formers = descriptor.former_spreads();
+    let later = formers.iter().skip(1).map(|former| &former.partitions);
+    let changes = formers.iter().zip(later.chain([&descriptor.spread]));
+    let handovers = changes.map(|(former, later)| {
+        let remainder = &former.remainder;
+        let message_groups = (remainder.groups != GroupFilter::All).then_some(remainder.group_count);
+        let waits_for = match message_groups {
+            None => "the former partitions to report, or to have under 100,000 message groups with earlier messages".to_owned(),
+            Some(1) => "the earlier messages of 1 message group".to_owned(),
+            Some(groups @ 2..) => format!("the earlier messages of {groups} message groups"),
+            Some(0) if remainder.has_ids => "the end of the deduplication window; no message waits".to_owned(),
+            Some(0) => "the change before it".to_owned(),
+        };
+        Handover {
+            from_partitions: former.partitions.len(),
+            to_partitions: later.len(),
+            message_groups,
+            waits_for,
+        }
+    });
+    handovers.collect()
+}
+
+fn keeps_width(record: &QueueRecord) -> Option<String> {
+    let reason = record.kept_width().filter(|_| record.is_fifo())?;
+    let is_as_asked = reason == KeptWidth::QueueScope && record.settings.spread_width <= 1;
+    (!is_as_asked).then(|| reason.to_string())
 }
 
 /// Rounds to one decimal place: a rate is an average of a few seconds.

@@ -21,7 +21,9 @@ use crate::command::event::change_rule::{ChangeRule, EditRule};
 use crate::command::event::change_source::ChangeSource;
 use crate::command::event::create_source::CreateSource;
 use crate::command::event::error::EventError;
+use crate::command::queue::adopt_generations::AdoptGenerations;
 use crate::command::queue::change_options::{ChangeOptions, ChangeOptionsError};
+use crate::command::queue::handover_reported::HandoverReported;
 use crate::command::queue::replace_replay::ReplaceReplay;
 use crate::command::queue::respread::Respread;
 use crate::command::restore::error::RestoreError;
@@ -263,6 +265,10 @@ commands! {
     79 SetHeldTime -> TimeOfDaySet,
     /// Gives a queue the partitions that were chosen by load.
     80 Respread -> SpreadWidened,
+    /// Stores what remains of the former spreads of a FIFO queue.
+    81 HandoverReported -> SpreadWidened,
+    /// Gives a FIFO queue the spread that its partitions know, after a rollback.
+    82 AdoptGenerations -> SpreadWidened,
 }
 
 /// For callers that choose the command at run time.
@@ -324,6 +330,8 @@ impl Command {
                 | Self::PartitionEmptied(_)
                 | Self::WidenSpread(_)
                 | Self::Respread(_)
+                | Self::HandoverReported(_)
+                | Self::AdoptGenerations(_)
                 | Self::ReplicaPromoted(_)
                 | Self::ReplicaRemoved(_)
                 | Self::AbandonMove(_)

@@ -2,9 +2,9 @@
 //!
 //! The placement is part of the founding command, so that a later release may choose another one.
 
-use crate::placement::spread::mix;
 use crate::record::cluster::ClusterRecord;
 use crate::record::replicas::{GroupKey, Member, ReplicaId, Replicas, Role};
+use hikyaku_queue::mix;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The nodes of each group, in the order of their ids.

@@ -7,16 +7,15 @@
 //!
 //! These are rules of the state machine: changing one, or a constant, needs a new format level.
 
-use super::spread::queue_score;
 use crate::state::ClusterState;
-use hikyaku_queue::{Feature, PartitionId, QueueId};
+use hikyaku_queue::{Feature, PartitionId, QueueId, queue_score};
 use std::cmp::Reverse;
 
 /// The queues that each partition of a row gets before the next row is used. Enough to fill entries; few enough that
 /// the default 32 partitions are all in use from about 1,000 queues on.
 pub const QUEUES_PER_PARTITION: usize = 32;
 
-/// The fewest partitions that are filled together. FIFO queues never move, so a smaller cluster needs several
+/// The fewest partitions that are filled together. A FIFO queue with the scope `queue` never moves, so a smaller cluster needs several
 /// partitions to hand to the nodes that join it.
 const FILLED_TOGETHER_MIN: u32 = 3;
 

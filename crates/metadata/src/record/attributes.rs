@@ -6,8 +6,9 @@
 
 use crate::codec::{DecodeError, Reader, Writer, unknown};
 use crate::coded::{Coded, variants};
+use crate::record::kept_width::KeptWidth;
 use crate::record::queue::{FifoThroughputLimit, QueueRecord, RedriveTarget, Settings};
-use hikyaku_queue::{DeduplicationScope, Descriptor, Extensions, FormatLevel};
+use hikyaku_queue::{DeduplicationScope, Descriptor, Extensions, Feature, FormatLevel};
 use std::fmt;
 
 /// The attributes given in one request; `None` was not given, an empty text removes.
@@ -41,7 +42,7 @@ pub struct Attributes {
     pub kms_data_key_reuse_seconds: Option<u32>,
     /// See [`Settings::sqs_managed_sse`].
     pub sqs_managed_sse: Option<bool>,
-    /// See [`Settings::spread_width`]; standard only.
+    /// See [`Settings::spread_width`]; on a FIFO queue it requires [`Feature::FifoHandover`].
     pub spread_width: Option<u32>,
     /// See [`Settings::redrive_target`]; goes with the redrive policy, and is not compared.
     pub redrive_target: Option<Option<RedriveTarget>>,
@@ -117,6 +118,9 @@ pub enum AttributeError {
     /// One keeps the last message of an id, the other the first.
     #[error("Hikyaku.DebounceSeconds cannot be combined with Hikyaku.DeduplicationSeconds")]
     DebounceWithDeduplication,
+    /// A FIFO queue cannot get the spread that was asked for.
+    #[error("Hikyaku.Spread cannot be applied to this queue: {0}")]
+    KeepsWidth(KeptWidth),
 }
 
 impl AttributeName {
@@ -186,9 +190,12 @@ impl Attributes {
     pub(crate) fn of(record: &QueueRecord, level: FormatLevel) -> Self {
         let mut all = Self::all(&record.settings, &record.descriptor);
         all.tagged.downgrade(level);
+        all.tagged.remove_generations();
         if record.is_fifo() {
             return Self {
-                spread_width: None,
+                spread_width: all
+                    .spread_width
+                    .filter(|width| *width > 0 && level.supports(Feature::FifoHandover)),
                 ..all
             };
         }
@@ -214,7 +221,7 @@ impl Attributes {
         if !fifo && let Some(name) = self.first_fifo_attribute() {
             return Err(AttributeError::FifoOnly(name));
         }
-        if fifo && self.spread_width.is_some() {
+        if fifo && self.spread_width.is_some() && !level.supports(Feature::FifoHandover) {
             return Err(AttributeError::StandardOnly(AttributeName::Spread));
         }
         let kms = self
@@ -365,4 +372,5 @@ variants!(AttributeError, "attribute error", {
     7 => FlowControlWithSpread,
     8 => QueueLimitOnSpreadFifo,
     9 => DebounceWithDeduplication,
+    10 => KeepsWidth(reason),
 });

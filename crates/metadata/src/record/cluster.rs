@@ -54,6 +54,12 @@ impl fmt::Debug for ClusterRecord {
 }
 
 impl ClusterRecord {
+    /// How many nodes take replicas.
+    pub(crate) fn active_nodes(&self) -> u32 {
+        let nodes = self.nodes.iter().filter(|node| node.takes_replicas());
+        u32::try_from(nodes.count()).unwrap_or(u32::MAX)
+    }
+
     pub(crate) const VERSION: u8 = 2;
 
     /// A node by id, decommissioned or not.

@@ -4,10 +4,10 @@ use hikyaku_queue::{ExtensionTag, Feature, PartitionId};
 
 use crate::catalogue::Records;
 use crate::coded::variants;
-use crate::placement::spread::message_group_partition;
 use crate::record::hidden::QueueRole;
 use crate::record::limits::Limit;
 use crate::record::queue::QueueRecord;
+use hikyaku_queue::message_group_partition;
 
 /// The name of the bus and the group that every tenant has. Their records are created by their first write.
 pub const DEFAULT_SOURCE_NAME: &str = "default";

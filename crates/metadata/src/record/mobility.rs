@@ -10,15 +10,25 @@ pub enum Mobility {
     Fixed,
     /// It may add partitions. A partition with a history would drain for as long as the history lasts.
     OnlyWidens,
-    /// It may change all partitions but the first, which has the timers of a bus.
+    /// It may change all partitions but the first, which has the timers of a bus. A FIFO queue narrows to it.
     KeepsHome,
     /// It may change all partitions.
     Free,
 }
 
 impl QueueRecord {
-    /// The changes of its spread that the cluster may make now.
+    /// The changes of its spread that the cluster may make now. Those of a FIFO queue also require [`hikyaku_queue::Feature::FifoHandover`].
     pub fn mobility(&self) -> Mobility {
+        if self.is_fifo() {
+            let widens = self.role() == QueueRole::Queue
+                && self.settings.spread_width == 0
+                && self.kept_width().is_none();
+            return if widens {
+                Mobility::KeepsHome
+            } else {
+                Mobility::Fixed
+            };
+        }
         if !self.spreads_automatically() || self.is_restoring() || self.descriptor.is_closed() {
             return Mobility::Fixed;
         }

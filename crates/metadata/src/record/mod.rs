@@ -10,6 +10,7 @@ pub(crate) mod grant;
 pub(crate) mod hidden;
 pub(crate) mod iam_role;
 pub(crate) mod issuer;
+pub(crate) mod kept_width;
 pub(crate) mod key_ring;
 mod limit_table;
 pub(crate) mod limits;

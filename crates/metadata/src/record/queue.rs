@@ -47,7 +47,7 @@ pub struct QueueRecord {
     pub moves: Vec<MoveTask>,
 }
 
-/// How FIFO throughput is limited; only reported to clients.
+/// How FIFO throughput is limited. It sets no limit here; a change to the one per group widens the queue.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FifoThroughputLimit {
     /// One limit for the queue.
@@ -85,7 +85,7 @@ pub struct Settings {
     pub kms_data_key_reuse_seconds: u32,
     /// Whether `SqsManagedSseEnabled` is reported.
     pub sqs_managed_sse: bool,
-    /// How many partitions the owner of a standard queue wants; zero leaves it to the cluster.
+    /// How many partitions the owner wants; zero leaves it to the cluster.
     pub spread_width: u32,
     /// The target of the redrive policy. The descriptor has it too while a queue of that name and
     /// kind exists.
@@ -140,6 +140,11 @@ impl QueueRecord {
     /// Whether it is a FIFO queue.
     pub fn is_fifo(&self) -> bool {
         matches!(self.descriptor.kind, QueueKind::Fifo { .. })
+    }
+
+    /// Whether it has draining partitions, or a handover in progress.
+    pub(crate) fn is_changing_spread(&self) -> bool {
+        !self.descriptor.draining.is_empty() || self.descriptor.is_handing_over()
     }
 
     /// Its options beyond those of SQS.

@@ -157,7 +157,7 @@ impl ClusterState {
             if names.insert(record.name.clone(), queue).is_some() {
                 return Err(DecodeError::Repeated("queue name"));
             }
-            if !record.descriptor.draining.is_empty() {
+            if record.is_changing_spread() {
                 self.draining.insert(queue);
             }
             if record.active_move().is_some() {

@@ -19,12 +19,13 @@ impl ClusterState {
     }
 
     /// Draining partitions that have confirmed the current descriptor, with that descriptor, by
-    /// queue id.
+    /// queue id. During a handover they are still needed.
     pub fn draining(&self) -> impl Iterator<Item = (&Descriptor, PartitionId)> {
         let queues = self
             .draining
             .iter()
-            .map(|queue| &self.records.queues[queue]);
+            .map(|queue| &self.records.queues[queue])
+            .filter(|record| !record.descriptor.is_handing_over());
         queues.flat_map(|record| {
             let descriptor = &record.descriptor;
             let pending = self.pending.get(&descriptor.id);

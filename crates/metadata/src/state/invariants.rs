@@ -134,7 +134,7 @@ impl ClusterState {
             "throughput is limited per message group only if deduplication is",
         )?;
         ensure(
-            self.draining.contains(&queue) != record.descriptor.draining.is_empty(),
+            self.draining.contains(&queue) == record.is_changing_spread(),
             "queues with draining partitions are found",
         )?;
         ensure(
@@ -209,8 +209,10 @@ impl ClusterState {
             )?;
         }
         ensure(
-            descriptor.draining.is_empty() || descriptor.kind == QueueKind::Standard,
-            "a FIFO queue keeps its spread",
+            descriptor.draining.is_empty()
+                || descriptor.kind == QueueKind::Standard
+                || descriptor.generation_number() > 0,
+            "a FIFO queue changes its spread only with a new generation",
         )
     }
 

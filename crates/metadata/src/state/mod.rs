@@ -7,6 +7,7 @@ pub(crate) mod changes;
 mod checkpoint;
 mod deliveries;
 mod events;
+pub(crate) mod fifo_spread;
 pub(crate) mod former_grants;
 mod grants;
 mod groups;
@@ -98,7 +99,7 @@ pub struct ClusterState {
     /// confirmed.
     pub(crate) pending: BTreeMap<QueueId, BTreeMap<PartitionId, u64>>,
     pub(crate) idempotency_keys: IdempotencyKeys,
-    /// Live queues with draining partitions.
+    /// Live queues with draining partitions, or with a handover in progress.
     pub(crate) draining: BTreeSet<QueueId>,
     /// Live queues whose descriptors have to be updated; see `redrive/`.
     pub(crate) outdated: BTreeSet<QueueId>,

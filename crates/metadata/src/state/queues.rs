@@ -107,12 +107,16 @@ impl ClusterState {
 
     /// Gives a descriptor a spread of this width, with the same home.
     pub(crate) fn resize_spread(&self, descriptor: &mut Descriptor, width: u32) {
+        let spread = self.resized_spread(descriptor, width);
+        respread(descriptor, spread);
+    }
+
+    pub(super) fn resized_spread(&self, descriptor: &Descriptor, width: u32) -> Vec<PartitionId> {
         let (queue, current) = (descriptor.id, &descriptor.spread);
-        let spread = match Rows::of(self) {
+        match Rows::of(self) {
             Some(rows) => rows.resize(queue, current, width, &[]),
             None => spread_from(current.first().copied(), queue, self.partitions(), width),
-        };
-        respread(descriptor, spread);
+        }
     }
 
     pub(crate) fn add(&mut self, mut record: QueueRecord) {
@@ -127,6 +131,9 @@ impl ClusterState {
             .entry(record.tenant)
             .or_default()
             .insert(record.name.clone(), queue);
+        if record.is_changing_spread() {
+            self.draining.insert(queue);
+        }
         self.sources.index(&record);
         self.occupancy.index(&record);
         self.role_principals.index(&record);
@@ -167,9 +174,9 @@ impl ClusterState {
             record.descriptor.version = old_version + 1;
             self.deliver(&record.descriptor, old_version);
         }
-        match record.descriptor.draining.is_empty() {
-            true => self.draining.remove(&queue),
-            false => self.draining.insert(queue),
+        match record.is_changing_spread() {
+            true => self.draining.insert(queue),
+            false => self.draining.remove(&queue),
         };
         match record.active_move() {
             Some(_) => self.moving.insert((record.tenant, queue)),

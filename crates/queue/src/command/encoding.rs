@@ -15,6 +15,9 @@ const DELIVER: u8 = 13;
 /// Adds the preceding item to the fields of [`DELIVER`].
 const PIPELINED_DELIVER: u8 = 32;
 
+/// Adds the preceding item, the split and the pasts to the fields of [`DELIVER`].
+const DELIVER_AFTER_A_CHANGE: u8 = 34;
+
 variants!(Operation {
     1 => Send { messages },
     3 => Delete { handles },
@@ -43,6 +46,7 @@ variants!(Operation {
     28 => Emit(emit),
     29 => Turn(command),
     31 => UndoReceive { receive, deliveries },
+    33 => QueryHandover(query),
     else Receive, Deliver
 });
 
@@ -62,6 +66,13 @@ impl Operation {
                 if let Some(limit) = limit {
                     limit.write(writer);
                 }
+            }
+            Self::Deliver(deliver) if deliver.follows_a_change() => {
+                writer.byte(DELIVER_AFTER_A_CHANGE);
+                deliver.write(writer);
+                deliver.after.write(writer);
+                deliver.split.write(writer);
+                deliver.pasts.write(writer);
             }
             Self::Deliver(deliver) => {
                 writer.byte(deliver.after.map_or(DELIVER, |_| PIPELINED_DELIVER));
@@ -90,6 +101,13 @@ impl Operation {
                 if number == PIPELINED_DELIVER {
                     deliver.after = Some(Coded::read(reader, "after")?);
                 }
+                Ok(Self::Deliver(deliver))
+            }
+            DELIVER_AFTER_A_CHANGE => {
+                let mut deliver = Deliver::read(reader, "deliver")?;
+                deliver.after = Coded::read(reader, "after")?;
+                deliver.split = Coded::read(reader, "split")?;
+                deliver.pasts = Coded::read(reader, "pasts")?;
                 Ok(Self::Deliver(deliver))
             }
             _ => Err(DecodeError::UnknownTag("operation", number)),

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::ids::PackedName;
+use crate::ids::{Name, PackedName};
 use crate::messages::chunked_map::ChunkedMap;
 use crate::messages::live_run::LiveRun;
 use crate::messages::untouched::NameRange;
@@ -109,6 +109,12 @@ impl Transferred {
         }
     }
 
+    /// The name that its latest redrive gave it.
+    pub fn redriven_name(self) -> Option<Name> {
+        let name = PackedName::from_bits(self.redriven & NAME_MASK)?;
+        (name.bits() > 0).then(|| name.name())
+    }
+
     /// Whether it is a dead letter because its time to live had ended.
     pub fn is_expired(self) -> bool {
         self.redriven & EXPIRED != 0
@@ -138,13 +144,11 @@ impl TransferredMessages {
     /// What a delivery says about where the message came from.
     pub fn origin(&self, name: PackedName) -> Option<Box<Origin>> {
         let transferred = self.get(name)?;
-        let redriven =
-            PackedName::from_bits(transferred.redriven & NAME_MASK).filter(|it| it.bits() > 0);
         Some(Box::new(Origin {
             body: transferred.body.name(),
             sent_at: (transferred.sent_at > 0).then_some(transferred.sent_at),
             source: self.source(name),
-            redriven: redriven.map(PackedName::name),
+            redriven: transferred.redriven_name(),
             is_expired: transferred.is_expired(),
         }))
     }

@@ -79,6 +79,7 @@ pub(crate) fn apply(
         | Operation::ReadTimers(_)
         | Operation::Emit(_)
         | Operation::Turn(_)
+        | Operation::QueryHandover(_)
         | Operation::Publish(_)
         | Operation::Deliver(_)
         | Operation::Redirect(_)

@@ -240,13 +240,15 @@ fn delivery(
     tracked: TrackedMessage,
 ) -> Delivery {
     let messages = slice.with(name);
-    let fifo = matches!(messages, Messages::Fifo(_));
     Delivery {
         name: name.name(),
         receive_count: tracked.receive_count,
         first_received_at: messages.first_received_at(name, tracked),
         deadline: tracked.visible_at,
-        sequence: fifo.then(|| name.sequence(context.epoch)),
+        sequence: match messages {
+            Messages::Fifo(fifo) => Some(fifo.sequence(name, context.epoch)),
+            Messages::Standard(_) => None,
+        },
         receipt: ReceiptHandle {
             partition: context.partition,
             queue: context.queue,

@@ -10,7 +10,7 @@ use crate::format::Feature;
 use crate::ids::PackedName;
 use crate::reply::{Reply, SendError, Sent};
 use crate::send_message::SendMessage;
-use crate::slice::deduplication::{self, First};
+use crate::slice::deduplication::{self, First, GroupedId};
 use crate::slice::fifo::Fifo;
 use crate::slice::{Messages, Slice};
 
@@ -105,14 +105,25 @@ fn deduplicate(
     if !takes_delays && message.delay_ms.is_some_and(|delay_ms| delay_ms > 0) {
         return Err(SendError::DelayOnFifo);
     }
-    let key = deduplication::key(fifo.scope, message_group, id);
     let sent = First {
         sent_at: context.applied.now,
         id: message.id,
         name,
     };
-    if let Some(first) = fifo.deduplication.remember(key, sent) {
-        let sequence = Some(first.name.sequence(context.epoch));
+    let scope = fifo.scope;
+    let first = if context.level.supports(Feature::FifoHandover) {
+        let grouped = GroupedId {
+            scope,
+            message_group,
+            id,
+        };
+        fifo.deduplication.remember_in_group(grouped, sent)
+    } else {
+        let key = deduplication::key(scope, message_group, id);
+        fifo.deduplication.remember(key, sent)
+    };
+    if let Some(first) = first {
+        let sequence = Some(fifo.sequence(first.name, context.epoch));
         return Ok(Sent {
             id: first.id,
             sequence,
@@ -121,7 +132,7 @@ fn deduplicate(
     }
     Ok(Sent {
         id: message.id,
-        sequence: Some(name.sequence(context.epoch)),
+        sequence: Some(fifo.sequence(name, context.epoch)),
         duplicate: false,
     })
 }

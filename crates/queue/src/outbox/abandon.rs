@@ -30,7 +30,7 @@ impl Outboxes {
     /// The dead-letter queue for an item that cannot be delivered: that of its subscription's latest publish.
     pub fn dead_letter_of(&self, item: &Item) -> Option<Target> {
         match item.purpose {
-            Purpose::Buffer | Purpose::DeadLetter => None,
+            Purpose::Buffer | Purpose::DeadLetter | Purpose::Forward => None,
             Purpose::Queue | Purpose::Replay => {
                 self.subscription(item.topic, item.subscription)?
                     .dead_letter
@@ -109,8 +109,8 @@ impl Outboxes {
                 break;
             };
             match item.purpose {
-                // The endpoint has unsubscribed.
-                Purpose::Buffer => {}
+                // The endpoint has unsubscribed, or the message already belonged to the deleted queue.
+                Purpose::Buffer | Purpose::Forward => {}
                 Purpose::DeadLetter => {
                     let statistics = self.statistics(item.topic, item.subscription);
                     statistics.last_failure = Some((day_ms, Failure::NoDeadLetterQueue));

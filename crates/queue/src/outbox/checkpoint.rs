@@ -45,6 +45,22 @@ impl Outboxes {
         Ok(outboxes)
     }
 
+    /// Writes what [`crate::Feature::FifoHandover`] adds.
+    pub(crate) fn write_handover(&self, writer: &mut Writer) {
+        self.split_marks.write(writer);
+        writer.length(self.forwarded.len());
+        self.forwarded.iter().for_each(|entry| entry.write(writer));
+    }
+
+    pub(crate) fn read_handover(&mut self, reader: &mut Reader<'_>) -> Result<(), DecodeError> {
+        self.split_marks = Coded::read(reader, "marks of split batches")?;
+        self.count_listed_marks();
+        for (number, message) in Vec::read(reader, "forwarded messages")? {
+            self.forwarded.insert(number, message);
+        }
+        Ok(())
+    }
+
     /// Checks the invariants, after the entry at `applied`.
     pub(crate) fn check(&self, applied: u64) -> Result<(), &'static str> {
         let mut waiting = BTreeMap::new();
@@ -59,6 +75,10 @@ impl Outboxes {
                 }
                 *waiting.entry((item.topic, item.subscription)).or_insert(0) += 1;
             }
+        }
+        let items = self.items.values().flat_map(|items| items.iter());
+        if items.filter(|item| self.forwarded(item).is_some()).count() != self.forwarded.len() {
+            return Err("a forwarded message has its item");
         }
         let subscriptions = || {
             self.topics.iter().flat_map(|(topic, it)| {

@@ -7,6 +7,7 @@ use crate::coded::Coded;
 
 use crate::coded::{fields, variants};
 use crate::ids::{PartitionId, QueueId, SubscriptionId};
+use crate::outbox::forwarded::Past;
 use crate::send_message::SendMessage;
 
 /// Stores messages of a topic for its subscribers, all or none.
@@ -69,7 +70,7 @@ pub struct Target {
     pub is_buffer: bool,
 }
 
-/// Identifies an outbox. An item is never sent to another partition, which would not know whether it was taken.
+/// Identifies an outbox. Its items go to this partition, unless their FIFO queue has changed its spread.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Destination {
     /// The queue.
@@ -89,6 +90,8 @@ pub enum Purpose {
     DeadLetter,
     /// The queue that a replay copies a message of a history to. The history has counted it as stored bytes.
     Replay,
+    /// The queue that a message moves to, in another partition. See [`crate::Forwarded`].
+    Forward,
 }
 
 /// Why a message was not delivered to a subscriber.
@@ -124,6 +127,26 @@ pub struct Deliver {
     /// The last item of a batch that was still in progress when this one was sent. The messages follow that item, and
     /// the queue takes none of them unless it has taken that item.
     pub after: Option<u64>,
+    /// Set exactly if the queue has changed its spread. The messages are then this partition's part of a batch.
+    pub split: Option<Split>,
+    /// One for each forwarded message, by its number.
+    pub pasts: BTreeMap<u64, Past>,
+}
+
+/// Describes a batch that is divided among the partitions of a FIFO queue. See [`crate::SplitMarks`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Split {
+    /// The partition in the outbox's [`Destination`].
+    pub address: PartitionId,
+    /// All items of the outbox up to this number are taken.
+    pub floor: u64,
+}
+
+impl Deliver {
+    /// Whether it requires [`Feature::FifoHandover`](crate::Feature).
+    pub(crate) fn follows_a_change(&self) -> bool {
+        self.split.is_some() || !self.pasts.is_empty()
+    }
 }
 
 /// Moves the first items for a deleted queue to the dead-letter queues of their subscriptions, and drops those without one.
@@ -211,11 +234,12 @@ impl Coded for Overflow {
 fields! { Route { messages, target, overflow, dead_letter } }
 fields! { Target { destination, format, is_buffer } }
 fields! { Destination { queue, partition } }
-fields! { Deliver { source, messages, capacity; after } }
+fields! { Deliver { source, messages, capacity; after, split, pasts } }
+fields! { Split { address, floor } }
 fields! { Redirect { destination, taken, through, dead_letters } }
 fields! { Report { subscription, delivered, failed, dead_lettered, error } }
 
-variants!(Purpose { 1 => Queue, 2 => Buffer, 3 => DeadLetter, 4 => Replay, });
+variants!(Purpose { 1 => Queue, 2 => Buffer, 3 => DeadLetter, 4 => Replay, 5 => Forward, });
 
 variants!(Failure {
     1 => NoQueue,

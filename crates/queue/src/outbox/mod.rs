@@ -14,7 +14,9 @@ mod discard;
 pub(crate) mod emit;
 mod events;
 pub(crate) mod flows;
+pub(crate) mod forwarded;
 mod room;
+pub(crate) mod split_marks;
 pub(crate) mod statistics;
 
 use std::collections::BTreeMap;
@@ -23,9 +25,11 @@ use self::backlog_limit::{BacklogLimit, Room, SKIPPED_COPIES, is_skipped};
 use crate::ids::{Name, PackedName, PartitionId, QueueId, SubscriptionId};
 use crate::messages::live_run::{LiveRun, collect_sorted};
 use crate::replay::ReplayItem;
-use crate::shared::SharedDeque;
+use crate::shared::{SharedDeque, SharedMap};
 use commands::{Destination, Failure, Publish, Purpose, Report, Route, Target};
 use flows::{Flow, Flows};
+use forwarded::{FORWARDED_BYTES, Forwarded};
+use split_marks::SplitMarks;
 use statistics::{
     Backlog, DeliveryCounts, StatisticsPage, SubscriptionStatistics, TopicStatistics,
 };
@@ -111,11 +115,16 @@ pub struct Outboxes {
     items: BTreeMap<Destination, SharedDeque<Item>>,
     /// The highest number that a queue has taken from a source partition. Removed only with the queue.
     marks: BTreeMap<(QueueId, PartitionId), u64>,
+    /// The same by outbox and source partition, for FIFO queues that have changed their spread.
+    split_marks: BTreeMap<(Destination, PartitionId), SplitMarks>,
+    /// One for each item with [`Purpose::Forward`], by its number.
+    forwarded: SharedMap<u64, Forwarded>,
     topics: BTreeMap<QueueId, TopicStatistics>,
     flows: Flows,
     /// The totals for the estimate of memory.
     item_count: usize,
     subscription_count: usize,
+    listed_marks: usize,
     /// The copies that were skipped since the partition last took this count. It is not stored.
     pub(crate) skipped: u64,
     /// Their queues, as far as they are known.
@@ -140,7 +149,8 @@ impl Outboxes {
     pub(crate) fn awaiting_deletion(&self) -> impl Iterator<Item = QueueId> {
         let topics = self.topics.iter().filter(|(_, topic)| !topic.is_deleted);
         let marks = self.marks.keys().map(|(queue, _)| *queue);
-        marks.chain(topics.map(|(queue, _)| *queue))
+        let split = self.split_marks.keys().map(|(outbox, _)| outbox.queue);
+        marks.chain(split).chain(topics.map(|(queue, _)| *queue))
     }
 
     /// Whether dead letters of subscriptions, rules or schedules were reported to a queue in this partition.
@@ -193,7 +203,9 @@ impl Outboxes {
     pub(crate) fn bytes(&self) -> usize {
         self.item_count * size_of::<Item>()
             + self.items.len() * OUTBOX_BYTES
-            + self.marks.len() * MARK_BYTES
+            + (self.marks.len() + 2 * self.split_marks.len()) * MARK_BYTES
+            + self.listed_marks * size_of::<u64>()
+            + self.forwarded.len() * FORWARDED_BYTES
             + (self.topics.len() + self.subscription_count) * STATISTICS_BYTES
     }
 
@@ -242,6 +254,9 @@ impl Outboxes {
     pub(crate) fn forget(&mut self, queue: QueueId) {
         let marks = (queue, PartitionId(0))..=(queue, PartitionId(u32::MAX));
         self.marks.extract_if(marks, |_, _| true).for_each(drop);
+        self.split_marks
+            .retain(|(outbox, _), _| outbox.queue != queue);
+        self.count_listed_marks();
         if let Some(topic) = self.topics.get_mut(&queue) {
             topic.is_deleted = true;
         }
@@ -429,6 +444,9 @@ impl Outboxes {
 
     fn count_removed(&mut self, to: Destination, item: &Item) {
         self.item_count -= 1;
+        if item.purpose == Purpose::Forward {
+            self.forwarded.remove(&item.number);
+        }
         let statistics = self.statistics(item.topic, item.subscription);
         statistics.backlog_for(item.purpose).remove(item.size_bytes);
         let topic = self.topics.entry(item.topic).or_default();
@@ -445,15 +463,16 @@ impl Outboxes {
         {
             return 0;
         }
+        let is_copy = |item: &Item| item.topic == queue && item.purpose != Purpose::Forward;
         let mut discarded: Vec<(Destination, Item)> = Vec::new();
         self.items.retain(|to, items| {
             let before = discarded.len();
-            let copies = items.iter().filter(|it| it.topic == queue);
+            let copies = items.iter().filter(|item| is_copy(item));
             discarded.extend(copies.map(|item| (*to, *item)));
             if discarded.len() > before {
                 *items = items
                     .iter()
-                    .filter(|item| item.topic != queue)
+                    .filter(|item| !is_copy(item))
                     .copied()
                     .collect();
             }
@@ -472,7 +491,7 @@ impl Outboxes {
             match item.purpose {
                 Purpose::Queue | Purpose::Replay => counts.delivered += 1,
                 Purpose::DeadLetter => counts.dead_lettered += 1,
-                Purpose::Buffer => {}
+                Purpose::Buffer | Purpose::Forward => {}
             }
             self.remove_if_drained(item.topic);
         }

@@ -123,7 +123,9 @@ impl SubscriptionStatistics {
 
     pub(super) fn backlog_for(&mut self, purpose: Purpose) -> &mut Backlog {
         match purpose {
-            Purpose::Queue | Purpose::Buffer | Purpose::Replay => &mut self.backlog,
+            Purpose::Queue | Purpose::Buffer | Purpose::Replay | Purpose::Forward => {
+                &mut self.backlog
+            }
             Purpose::DeadLetter => &mut self.dead_letters,
         }
     }

@@ -23,7 +23,7 @@ use crate::requests::Requests;
 use crate::slice::fair::FairGroups;
 use crate::slice::scan_position::SCAN_START;
 use crate::slice::timers::NextWork;
-use crate::slice::{Slice, TaskProgress};
+use crate::slice::{Messages, Slice, TaskProgress};
 
 /// A partition without transferred messages; also readable by releases that do not know them.
 const VERSION: u8 = 1;
@@ -153,6 +153,9 @@ impl Partition {
                 slice.write_options(&mut writer);
             }
         }
+        if self.format_level().supports(Feature::FifoHandover) {
+            self.write_handover(&mut writer);
+        }
         writer.finish()
     }
 
@@ -229,12 +232,42 @@ impl Partition {
                 slice.read_options(&mut reader)?;
             }
         }
+        if partition.format_level().supports(Feature::FifoHandover) {
+            partition.read_handover(&mut reader, &mut slices)?;
+        }
         for (queue, slice) in slices {
             partition.host(queue, slice);
         }
         reader.finish()?;
         partition.check().map_err(DecodeError::Impossible)?;
         Ok(partition)
+    }
+
+    fn write_handover(&self, writer: &mut Writer) {
+        let starts = self
+            .queues()
+            .filter_map(|queue| Some((queue, self.fifo(queue)?.generation_starts()?.clone())));
+        Vec::from_iter(starts).write(writer);
+        self.outboxes.write_handover(writer);
+    }
+
+    fn read_handover(
+        &mut self,
+        reader: &mut Reader<'_>,
+        slices: &mut BTreeMap<QueueId, Slice>,
+    ) -> Result<(), DecodeError> {
+        for (queue, starts) in Vec::<(QueueId, _)>::read(reader, "generations")? {
+            let Some(Slice {
+                descriptor,
+                messages: Messages::Fifo(fifo),
+                ..
+            }) = slices.get_mut(&queue)
+            else {
+                return Err(DecodeError::Impossible("generations without a FIFO slice"));
+            };
+            fifo.set_generation_starts(descriptor, self.id, starts);
+        }
+        self.outboxes.read_handover(reader)
     }
 
     /// Asserts every invariant of the partition. Debug builds do so after each entry, or less often

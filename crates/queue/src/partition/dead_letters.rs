@@ -6,6 +6,8 @@
 //! name, higher than all that the entry sent, so that names keep rising; its body stays where it is
 //! in the log.
 //!
+//! After a FIFO queue has changed its spread, the message may enter an outbox instead: see `outbox/forwarded.rs`.
+//!
 //! If the target queue is purged or deleted by a later command of the same entry, the message is
 //! dropped with it.
 
@@ -106,8 +108,13 @@ impl Partition {
         let purge_epoch = self.use_slice(target).descriptor.purge_epoch;
         self.reindex(target);
         let command = self.transfers.command;
+        let source = self
+            .transfers
+            .source
+            .expect("only a command moves messages");
         let transfers = messages.into_iter().map(|message| Transfer {
             command,
+            source,
             target,
             purge_epoch,
             arrival: arrival.clone(),
@@ -123,23 +130,34 @@ impl Partition {
         let level = self.format_level();
         for (ordinal, transfer) in (self.transfers.next_ordinal..).zip(pending) {
             let target = transfer.target;
-            let Some(Hosted { slice, .. }) = self.slices.get_mut(&target) else {
-                continue;
-            };
-            if slice.descriptor.purge_epoch != transfer.purge_epoch {
+            let purge_epoch = self
+                .descriptor(target)
+                .map(|descriptor| descriptor.purge_epoch);
+            if purge_epoch != Some(transfer.purge_epoch) {
                 continue;
             }
             let outcome = &mut outcomes[transfer.command];
             let name = PackedName::new(index, ordinal);
             let message = &transfer.message;
+            if matches!(transfer.arrival, Arrival::DeadLetter(_)) {
+                outcome.effects.dead_letters.push(DeadLetterMove {
+                    former_name: message.name.name(),
+                    receive_number: message.tracked.receive_number(),
+                    target,
+                    name: name.name(),
+                });
+            }
+            if let Some(outbox) = self.forwarding_outbox(&transfer) {
+                self.forward(&transfer, outbox, name);
+                outcome.effects.has_forwarded = true;
+                continue;
+            }
+            let Hosted { slice, .. } = self
+                .slices
+                .get_mut(&target)
+                .expect("a queue with a descriptor has a slice");
             match &transfer.arrival {
                 Arrival::DeadLetter(source) => {
-                    outcome.effects.dead_letters.push(DeadLetterMove {
-                        former_name: message.name.name(),
-                        receive_number: message.tracked.receive_number(),
-                        target,
-                        name: name.name(),
-                    });
                     slice.accept_dead_letter(level, name, now, message, source)
                 }
                 Arrival::Redriven => slice.accept_redriven(name, now, message),

@@ -17,6 +17,7 @@ mod clock_steps;
 mod dead_letters;
 mod emit;
 mod forced;
+mod handover;
 mod housekeeping;
 mod keyed_timers;
 mod lost_entries;
@@ -182,6 +183,8 @@ impl Partition {
         let mut ordinal = 0;
         let mut outcomes = Vec::with_capacity(commands.len());
         for mut command in commands {
+            self.transfers.source = Some(command.queue);
+            self.transfers.first_ordinal = ordinal;
             if self.after_loss.is_some() {
                 self.adapt_to_lost_entries(&mut command, bodies as u32);
             }
@@ -219,6 +222,13 @@ impl Partition {
                 self.apply_for_topics(&command, first_ordinal)
             }
             _ if let Some(reply) = self.refusal(&command) => without_effect(reply),
+            Operation::Send { .. } if let Some(descriptor) = self.newer_generation(&command) => {
+                without_effect(Reply::StaleRoute(Box::new(descriptor.clone())))
+            }
+            Operation::QueryHandover(query) => {
+                let reply = self.query_handover(&command, query, self.applied.now);
+                without_effect(reply.expect("the slice has the descriptor"))
+            }
             Operation::MoveBack { task, max } => self.move_back(&command, *task, *max),
             Operation::Move { .. } => self.move_chosen(&command),
             Operation::Remove { messages } => self.remove_chosen(&command, messages),
@@ -400,6 +410,7 @@ impl Partition {
                 self.host(queue, slice);
             }
         }
+        self.follow_generation(queue);
         self.reindex(queue);
         let effects = match self.slices.get(&queue) {
             Some(Hosted { slice, .. }) => Effects {

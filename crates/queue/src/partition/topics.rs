@@ -77,7 +77,7 @@ impl Partition {
             }
             _ if let Some(reply) = self.refusal(command) => reply,
             Operation::Deliver(deliver) => {
-                return self.deliver(command.queue, deliver, first_ordinal);
+                return self.deliver(command, deliver, first_ordinal);
             }
             Operation::Publish(publish) => {
                 let reply = self.publish(command, publish, first_ordinal);
@@ -156,13 +156,41 @@ impl Partition {
     }
 
     /// The high-water mark makes a retry harmless, so the reply is not kept.
-    fn deliver(&mut self, queue: QueueId, deliver: &Deliver, first_ordinal: u32) -> Outcome {
+    fn deliver(&mut self, command: &Command, deliver: &Deliver, first_ordinal: u32) -> Outcome {
+        let queue = command.queue;
         let (partition, index, now) = (self.id, self.applied.index, self.applied.now);
-        let mut mark = self.outboxes.mark(queue, deliver.source);
         let slice = self
             .slice(queue)
             .expect("a queue with a descriptor has a slice");
-        if deliver.messages.iter().all(|(number, _)| *number <= mark) {
+        if self.newer_generation(command).is_some() {
+            return without_effect(Reply::Outdated);
+        }
+        // With a split batch, the listed items take the place of the high-water mark.
+        let split = deliver.split.map(|split| {
+            let outbox = Destination {
+                queue,
+                partition: split.address,
+            };
+            (
+                outbox,
+                split.floor,
+                self.split_marks(outbox, deliver.source),
+            )
+        });
+        let mut mark = match split {
+            Some(_) => 0,
+            None => self.outboxes.mark(queue, deliver.source),
+        };
+        let is_listed = |number: u64| {
+            split
+                .as_ref()
+                .is_some_and(|(.., marks)| marks.contains(number))
+        };
+        if deliver
+            .messages
+            .iter()
+            .all(|(number, _)| *number <= mark || is_listed(*number))
+        {
             return without_effect(Reply::Delivered { inserted: 0 });
         }
         // Behind lost entries, the missing batch may be lost, or may be repeated later. The queue then takes this batch
@@ -185,16 +213,20 @@ impl Partition {
         }
         let deadline_before = slice.next_deadline(now);
         let (moment, level) = (self.moment(), self.format_level());
+        let offset_ms = self.day_offset_ms(now);
+        let log = |at_ms: u64| at_ms.saturating_add_signed(offset_ms.saturating_neg());
         let slice = self.use_slice(queue);
         let deduplicates =
             slice.descriptor.kind == QueueKind::Standard && level.supports(Feature::ExactLimits);
         let mut inserted = 0;
         for (ordinal, (number, message)) in (first_ordinal..).zip(&deliver.messages) {
-            if *number <= mark {
+            if *number <= mark || is_listed(*number) {
                 continue;
             }
             let name = PackedName::new(index, ordinal);
-            if !deduplicates || deduplicate_standard(slice, name, message, now).is_none() {
+            if let Some(past) = deliver.pasts.get(number) {
+                slice.accept_forwarded(name, (message, past), moment, log);
+            } else if !deduplicates || deduplicate_standard(slice, name, message, now).is_none() {
                 slice.send(name, message, moment, level);
             }
             mark = *number;
@@ -202,7 +234,11 @@ impl Partition {
         }
         let effects = effects(queue, slice, deadline_before, now);
         self.reindex(queue);
-        if !has_gap {
+        if let Some((outbox, floor, mut marks)) = split {
+            let numbers = Vec::from_iter(deliver.messages.iter().map(|(number, _)| *number));
+            marks.add(floor, &numbers);
+            self.outboxes.set_split_marks(outbox, deliver.source, marks);
+        } else if !has_gap {
             self.outboxes.set_mark(queue, deliver.source, mark);
         }
         let reply = Reply::Delivered { inserted };

@@ -10,6 +10,7 @@ use crate::slice::dead_lettering::RemovedMessage;
 pub(super) struct Transfer {
     /// Position in the entry of the command that removed it.
     pub command: usize,
+    pub source: QueueId,
     pub target: QueueId,
     /// The target's purge epoch when the message was removed.
     pub purge_epoch: u64,
@@ -35,6 +36,10 @@ pub(super) struct Transfers {
     pub next_ordinal: u32,
     /// The command being applied.
     pub command: usize,
+    /// The queue of that command.
+    pub source: Option<QueueId>,
+    /// The ordinal of that command's first message.
+    pub first_ordinal: u32,
     pub pending: Vec<Transfer>,
 }
 

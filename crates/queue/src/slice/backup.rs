@@ -8,6 +8,7 @@ use crate::ids::PackedName;
 use crate::messages::scheduled::{Clock, Moment, Scheduled};
 use crate::messages::tracked::{STAMP_MS, TrackedMessage};
 use crate::messages::transferred::Transferred;
+use crate::outbox::forwarded::Past;
 use crate::send_message::SendMessage;
 use crate::slice::dead_lettering::{CarriedOptions, RemovedMessage};
 use crate::slice::messages::Messages;
@@ -49,6 +50,11 @@ impl Slice {
             body: peeked.body(),
             sent_at_ms: origin.and_then(|it| it.sent_at).map(&day),
             redriven: origin.and_then(|it| it.redriven),
+            has_moved: origin.is_some(),
+            generation: match messages {
+                Messages::Fifo(fifo) => fifo.generation_of(name),
+                Messages::Standard(_) => 0,
+            },
             state: MessageState {
                 priority: transferred.map_or(messages.priority(), Transferred::priority),
                 due_at_ms: due_at
@@ -63,6 +69,29 @@ impl Slice {
                     .map(str::to_owned),
                 is_expired: origin.is_some_and(|it| it.is_expired),
             },
+        }
+    }
+
+    /// Adds a message that another partition has forwarded to a FIFO queue. `log` converts a wall-clock time to log time.
+    pub fn accept_forwarded(
+        &mut self,
+        name: PackedName,
+        (message, past): (&SendMessage, &Past),
+        moment: Moment,
+        log: impl Fn(u64) -> u64,
+    ) {
+        let state = &past.state;
+        let times = PastTimes {
+            now: moment.now,
+            sent_at: past.sent_at_ms.map_or(0, &log),
+            first_received_at: state
+                .first_received_at_ms
+                .map_or(moment.now, &log)
+                .min(moment.now),
+        };
+        add_with_past(&mut self.messages, name, (message, state), times);
+        if let Some(at_ms) = self.options().on_expiry.and(state.expires_at_ms) {
+            self.messages.expiries_mut().insert(name, log(at_ms));
         }
     }
 
@@ -93,8 +122,12 @@ impl Slice {
         let expires_at = expires_at_ms.map(|at_ms| now.saturating_add(left(at_ms)));
         let messages = self.for_priority(state.priority, now);
         if state.receive_count > 0 || state.dead_letter_source.is_some() {
-            let first = state.first_received_at_ms.map_or(now, log).min(now);
-            add_with_past(messages, name, (message, state), (now, first));
+            let times = PastTimes {
+                now,
+                sent_at: 0,
+                first_received_at: state.first_received_at_ms.map_or(now, log).min(now),
+            };
+            add_with_past(messages, name, (message, state), times);
         } else {
             let (delay_ms, bytes) = (state.due_at_ms.map_or(0, left), message.size_bytes);
             match messages {
@@ -110,19 +143,34 @@ impl Slice {
     }
 }
 
-/// Adds a message that was received or is a dead letter, as if it came from another queue.
+/// The log times of a message that is added with its past.
+#[derive(Clone, Copy)]
+struct PastTimes {
+    now: u64,
+    /// See [`Transferred::sent_at`].
+    sent_at: u64,
+    first_received_at: u64,
+}
+
+/// Adds a message as if it came from another queue.
 fn add_with_past(
     messages: &mut Messages,
     name: PackedName,
     (message, state): (&SendMessage, &MessageState),
-    (now, first_received_at): (u64, u64),
+    times: PastTimes,
 ) {
+    let PastTimes {
+        now,
+        sent_at,
+        first_received_at,
+    } = times;
     let stamp = match messages {
         Messages::Standard(_) => now.next_multiple_of(STAMP_MS),
         Messages::Fifo(_) => now,
     };
-    let transferred = Transferred::new(name, stamp, 0, first_received_at, state.receive_count)
-        .with_options(state.priority, state.is_expired);
+    let transferred =
+        Transferred::new(name, stamp, sent_at, first_received_at, state.receive_count)
+            .with_options(state.priority, state.is_expired);
     let left = RemovedMessage {
         name,
         tracked: TrackedMessage::unread(stamp, now).received_before(state.receive_count),
@@ -156,6 +204,8 @@ fn export_scheduled(
         body: name.name(),
         sent_at_ms: None,
         redriven: None,
+        has_moved: false,
+        generation: 0,
         state: MessageState {
             priority: message.priority,
             due_at_ms: Some(due_at_ms),

@@ -3,6 +3,9 @@
 //! The window begins with the first send and is never extended; receiving or deleting the
 //! message does not end it. All ids are kept equally long, so they expire in the order in which
 //! they came. A changed window applies to them all.
+//!
+//! From [`crate::Feature::FifoHandover`] on, a FIFO slice keeps each id with its message group. So it recognises a repeated send
+//! after its scope has changed, without mistaking another group's message for one.
 
 use std::sync::Arc;
 
@@ -22,7 +25,35 @@ pub(crate) struct First {
     pub name: PackedName,
 }
 
-/// The key by which ids are compared: the id within its scope.
+/// The separators of an id and its group in a key, by scope. No id or group has a control character.
+const QUEUE_SEPARATOR: char = '\n';
+const GROUP_SEPARATOR: char = '\t';
+
+/// A message of a FIFO queue, and the queue's current scope.
+#[derive(Clone, Copy)]
+pub(crate) struct GroupedId<'a> {
+    pub scope: DeduplicationScope,
+    pub message_group: &'a str,
+    pub id: &'a str,
+}
+
+impl GroupedId<'_> {
+    fn key(self, separator: char) -> String {
+        [
+            self.id,
+            separator.encode_utf8(&mut [0; 4]),
+            self.message_group,
+        ]
+        .concat()
+    }
+}
+
+/// The part of a key that is hashed. Under the scope `queue`, the group is no part of it.
+fn compared(key: &str) -> &str {
+    key.split_once(QUEUE_SEPARATOR).map_or(key, |(id, _)| id)
+}
+
+/// The key below [`crate::Feature::FifoHandover`]: the id within its scope.
 pub(crate) fn key(scope: DeduplicationScope, message_group: &str, id: &str) -> Arc<str> {
     match scope {
         DeduplicationScope::Queue => id.into(),
@@ -44,6 +75,9 @@ pub(crate) struct Deduplication {
     /// How many ids have expired; wraps around.
     forgotten: usize,
     key_bytes: usize,
+    /// How many keys have each separator. A kind of key that is absent is not looked up.
+    queue_keys: usize,
+    group_keys: usize,
 }
 
 /// Memory of one id besides its text: 16 bytes in the index, half full; 48 in the order; 32 for the
@@ -51,24 +85,105 @@ pub(crate) struct Deduplication {
 const ENTRY_BYTES: usize = 16 * 2 + 48 + 32;
 
 impl Deduplication {
-    fn first(&self, key: &str, hash: KeyHash) -> Option<First> {
+    fn find(&self, hash: KeyHash, matches: impl Fn(&str) -> bool) -> Option<First> {
         self.by_key.candidates(hash).find_map(|position| {
             let (found, first) = self.in_order.get(position.wrapping_sub(self.forgotten))?;
-            (**found == *key).then_some(*first)
+            matches(found).then_some(*first)
         })
+    }
+
+    fn first(&self, key: &str) -> Option<First> {
+        self.find(KeyHash::of(compared(key)), |found| found == key)
     }
 
     /// Remembers the message of a new id. For a known id, returns its first message instead.
     pub fn remember(&mut self, key: Arc<str>, message: First) -> Option<First> {
-        let hash = KeyHash::of(&key);
-        if let Some(first) = self.first(&key, hash) {
-            return Some(first);
+        let hash = KeyHash::of(compared(&key));
+        let first = self.find(hash, |found| *found == *key);
+        if first.is_none() {
+            self.push(key, hash, message);
         }
+        first
+    }
+
+    /// The same with the id's group.
+    pub fn remember_in_group(&mut self, sent: GroupedId<'_>, message: First) -> Option<First> {
+        let (own, other) = match sent.scope {
+            DeduplicationScope::Queue => (QUEUE_SEPARATOR, GROUP_SEPARATOR),
+            DeduplicationScope::MessageGroup => (GROUP_SEPARATOR, QUEUE_SEPARATOR),
+        };
+        let key = sent.key(own);
+        let wanted = compared(&key);
+        let hash = KeyHash::of(wanted);
+        let first = self
+            .find(hash, |found| compared(found) == wanted)
+            .or_else(|| self.first_with(sent, other))
+            .or_else(|| self.first_without_group(sent));
+        if first.is_none() {
+            self.push(key.into(), hash, message);
+        }
+        first
+    }
+
+    /// The first message with this id in this group, whatever the scope was at its send.
+    pub fn first_in_group(&self, sent: GroupedId<'_>) -> Option<First> {
+        self.first_with(sent, GROUP_SEPARATOR)
+            .or_else(|| self.first_with(sent, QUEUE_SEPARATOR))
+            .or_else(|| self.first_without_group(sent))
+    }
+
+    fn first_with(&self, sent: GroupedId<'_>, separator: char) -> Option<First> {
+        let keys = match separator {
+            QUEUE_SEPARATOR => self.queue_keys,
+            _ => self.group_keys,
+        };
+        (keys > 0).then(|| self.first(&sent.key(separator)))?
+    }
+
+    fn first_without_group(&self, sent: GroupedId<'_>) -> Option<First> {
+        self.has_keys_without_group()
+            .then(|| self.first(&key(sent.scope, sent.message_group, sent.id)))?
+    }
+
+    fn has_keys_without_group(&self) -> bool {
+        self.in_order.len() > self.queue_keys + self.group_keys
+    }
+
+    /// Forgets the ids that were remembered without their groups. In another scope they could match other messages.
+    pub fn forget_keys_without_group(&mut self) {
+        if !self.has_keys_without_group() {
+            return;
+        }
+        let before = std::mem::take(self);
+        for (key, first) in before.in_order.iter() {
+            if key.contains([QUEUE_SEPARATOR, GROUP_SEPARATOR]) {
+                self.remember(Arc::clone(key), *first);
+            }
+        }
+    }
+
+    fn push(&mut self, key: Arc<str>, hash: KeyHash, message: First) {
         self.key_bytes += key.len();
+        if let Some(count) = self.count_of(&key) {
+            *count += 1;
+        }
         let position = self.in_order.len().wrapping_add(self.forgotten);
         self.by_key.insert(hash, position);
         self.in_order.push_back((key, message));
-        None
+    }
+
+    fn count_of(&mut self, key: &str) -> Option<&mut usize> {
+        if key.contains(QUEUE_SEPARATOR) {
+            Some(&mut self.queue_keys)
+        } else {
+            key.contains(GROUP_SEPARATOR)
+                .then_some(&mut self.group_keys)
+        }
+    }
+
+    /// The name of the oldest id's message.
+    pub fn first_name(&self) -> Option<PackedName> {
+        self.in_order.front().map(|(_, first)| first.name)
     }
 
     /// When the oldest id expires.
@@ -86,7 +201,11 @@ impl Deduplication {
     pub fn forget_expired(&mut self, window_ms: u64, now: u64, budget: &mut usize) {
         while *budget > 0 && self.next_end(window_ms).is_some_and(|end| end <= now) {
             if let Some((key, _)) = self.in_order.pop_front() {
-                self.by_key.remove(KeyHash::of(&key), self.forgotten);
+                self.by_key
+                    .remove(KeyHash::of(compared(&key)), self.forgotten);
+                if let Some(count) = self.count_of(&key) {
+                    *count -= 1;
+                }
                 self.forgotten = self.forgotten.wrapping_add(1);
                 self.key_bytes -= key.len();
             }
@@ -102,9 +221,7 @@ impl Deduplication {
         let stamps: Option<Vec<u64>> = self
             .in_order
             .iter()
-            .map(|(key, first)| {
-                (self.first(key, KeyHash::of(key))? == *first).then_some(first.sent_at)
-            })
+            .map(|(key, first)| (self.first(key)? == *first).then_some(first.sent_at))
             .collect();
         let ordered = self.by_key.len() == self.in_order.len()
             && stamps.is_some_and(|stamps| stamps.is_sorted());

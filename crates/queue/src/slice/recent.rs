@@ -48,7 +48,7 @@ impl Slice {
         }
     }
 
-    fn deduplication_window_ms(&self) -> u64 {
+    pub fn deduplication_window_ms(&self) -> u64 {
         let state = self.option_state.as_ref();
         let seconds = state.and_then(|state| state.options.deduplication_seconds);
         u64::from(seconds.unwrap_or(DEFAULT_WINDOW_SECONDS)) * 1_000

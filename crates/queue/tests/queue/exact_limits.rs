@@ -143,6 +143,8 @@ fn a_standard_queue_deduplicates_deliveries() {
             messages,
             capacity: None,
             after: None,
+            split: None,
+            pasts: Default::default(),
         }),
     );
     assert_eq!(queue.counts(0), (2, 0, 0));

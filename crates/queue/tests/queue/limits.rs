@@ -324,6 +324,8 @@ fn a_send_or_delivery_is_rejected_rather_than_losing_its_group() {
             messages: (1..).zip(messages).collect(),
             capacity: None,
             after: None,
+            split: None,
+            pasts: Default::default(),
         })
     };
     assert_eq!(

@@ -52,6 +52,8 @@ fn commands() -> [(&'static str, Command); 6] {
         messages: vec![(9, copy)],
         capacity: None,
         after: None,
+        split: None,
+        pasts: Default::default(),
     };
     let messages = vec![with("m", 3, Some(60), Some(HOUR)), grouped("g", "plain")];
     let mut queue = Queue::standard();

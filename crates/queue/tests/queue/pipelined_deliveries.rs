@@ -17,6 +17,8 @@ fn batch(after: Option<u64>, numbers: &[u64]) -> Deliver {
         messages: numbers.iter().map(item).collect(),
         capacity: None,
         after,
+        split: None,
+        pasts: Default::default(),
     }
 }
 

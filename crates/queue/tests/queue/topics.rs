@@ -86,6 +86,8 @@ fn deliver(items: &[Item]) -> Operation {
         messages: items.iter().map(|it| (it.number, of(it))).collect(),
         capacity: None,
         after: None,
+        split: None,
+        pasts: Default::default(),
     })
 }
 
@@ -154,7 +156,7 @@ fn a_retry_and_a_duplicate_on_a_fifo_topic_add_no_item() {
     let [item] = waiting(&source, QUEUE)[..] else {
         panic!("one item")
     };
-    let sequence = Some(source.partition.sequence_of(&item));
+    let sequence = Some(source.partition.sequence_of(&item).into());
     let results: Vec<_> = sent
         .iter()
         .flatten()

@@ -107,6 +107,8 @@ impl Cluster {
             messages,
             capacity: None,
             after: None,
+            split: None,
+            pasts: Default::default(),
         };
         self.apply(at, self.descriptor.version, Operation::Deliver(deliver));
         self.groups

@@ -112,7 +112,7 @@ pub struct Delivery<'a> {
     /// When it was first received, in milliseconds since the epoch.
     pub first_received_ms: u64,
     /// Its sequence number; on FIFO queues only.
-    pub sequence_number: Option<u64>,
+    pub sequence_number: Option<u128>,
     /// The queue from which it came as a dead letter.
     pub dead_letter_source: Option<&'a QueueArn>,
     /// Whether it is a dead letter because its time to live had ended.

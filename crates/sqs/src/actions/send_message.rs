@@ -88,7 +88,7 @@ impl SendMessageResponse {
 
     /// The answer about a message that was stored, or is the duplicate of one that was.
     #[must_use]
-    pub fn new(id: MessageId, digests: MessageDigests, sequence_number: Option<u64>) -> Self {
+    pub fn new(id: MessageId, digests: MessageDigests, sequence_number: Option<u128>) -> Self {
         Self {
             message_id: id,
             md5_of_message_body: digests.body,
@@ -99,7 +99,7 @@ impl SendMessageResponse {
     }
 }
 
-/// A sequence number as clients read it: always 20 digits, so that texts compare as numbers do.
-pub(crate) fn sequence_number_text(number: u64) -> String {
+/// A sequence number as clients read it: at least 20 digits, so that texts compare as numbers do.
+pub(crate) fn sequence_number_text(number: u128) -> String {
     format!("{number:020}")
 }

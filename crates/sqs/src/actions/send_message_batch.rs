@@ -159,7 +159,7 @@ impl<'a> SendMessageBatchSuccess<'a> {
         id: BatchEntryId<'a>,
         message_id: MessageId,
         digests: MessageDigests,
-        sequence_number: Option<u64>,
+        sequence_number: Option<u128>,
     ) -> Self {
         Self {
             id,

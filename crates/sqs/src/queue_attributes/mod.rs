@@ -6,7 +6,7 @@
 //!
 //! Invariants: a queue has FIFO attributes exactly if it is a FIFO queue; `perMessageGroupId` comes
 //! only with the deduplication scope `messageGroup`; a KMS key and SSE-SQS exclude each other; expired messages are
-//! dead letters only with a redrive policy; flow control excludes a spread above 1, and its limits per group exclude
+//! dead letters only with a redrive policy; a standard queue's flow control excludes a spread above 1, and its limits per group exclude
 //! priorities.
 
 mod backoff;
@@ -118,7 +118,8 @@ impl QueueAttributes {
                 Name::DeduplicationSeconds.as_str(),
             )?;
         }
-        if self.integer(Name::Spread).is_some_and(|width| width > 1) {
+        // The partitions of a FIFO queue take turns.
+        if !self.is_fifo() && self.integer(Name::Spread).is_some_and(|width| width > 1) {
             let spread = "a Hikyaku.Spread above 1";
             exclude(&per_group, spread)?;
             exclude(

@@ -86,7 +86,7 @@ attributes! {
     ContentBasedDeduplication: Definition::of(ValueType::Boolean).default("false").fifo_only(),
     DeduplicationScope: Definition::one_of(&[SCOPE_QUEUE, SCOPE_MESSAGE_GROUP]).default(SCOPE_QUEUE).fifo_only(),
     FifoThroughputLimit: Definition::one_of(&[PER_QUEUE, PER_MESSAGE_GROUP]).default(PER_QUEUE).fifo_only(),
-    Spread as "Hikyaku.Spread": Definition::integer(1, MAX_SPREAD).standard_only(),
+    Spread as "Hikyaku.Spread": Definition::integer(1, MAX_SPREAD),
     Priorities as "Hikyaku.Priorities": Definition::of(ValueType::Boolean).standard_only().stored_as(QueueOptions::PRIORITIES),
     OnExpiry as "Hikyaku.OnExpiry": Definition::one_of(&["Drop", DEAD_LETTER]).stored_as(QueueOptions::ON_EXPIRY),
     MaximumDelaySeconds as "Hikyaku.MaximumDelaySeconds": Definition::integer(1, YEAR_SECONDS).stored_as(QueueOptions::MAXIMUM_DELAY),

@@ -9,6 +9,7 @@ mod receipt_handles;
 mod receive;
 mod receive_attempts;
 mod send;
+mod send_fifo;
 
 use std::time::Duration;
 
@@ -23,7 +24,7 @@ use crate::consumer::Consumer;
 use crate::limits::body_memory::BodyPermit;
 use crate::node::Node;
 use crate::receive_guard::ReceiveGuard;
-use crate::router::{CallError, Request};
+use crate::router::{CallError, PartReply, Request};
 
 pub use prefetch::Prefetched;
 
@@ -90,7 +91,7 @@ pub struct Received {
     /// The time of day of the first receive, in milliseconds since the epoch.
     pub first_received_at_ms: u64,
     /// `SequenceNumber`, on FIFO queues.
-    pub sequence: Option<u64>,
+    pub sequence: Option<u128>,
     /// For a dead letter: the name of its source queue.
     pub dead_letter_source: Option<String>,
     /// Whether it is a dead letter because its time to live had ended.
@@ -161,12 +162,17 @@ pub enum HandleError<E: std::error::Error> {
 
 impl Node {
     /// Runs the command of a batch for one partition. If the batch is split over partitions, other batches may share the command.
-    async fn call_for_batch(&self, request: Request, is_split: bool) -> Result<Reply, CallError> {
+    async fn call_for_batch(
+        &self,
+        request: Request,
+        is_split: bool,
+    ) -> Result<PartReply, CallError> {
         if is_split && self.catalogue().formats().supports(Feature::LargeBatches) {
             // Boxed, because it would enlarge the future of every send and delete.
             return Box::pin(self.view().router.call_with_others(request)).await;
         }
-        Ok(self.router().call(&request).await?.reply)
+        let reply = self.router().call(&request).await?.reply;
+        Ok(PartReply::of(reply, request))
     }
 
     /// Counts a queue's messages over its partitions.

@@ -70,7 +70,7 @@ impl Node {
         });
         let answers = join_all(calls).await;
         for (opened, reply) in by_partition.values().zip(answers) {
-            match reply.and_then(&read) {
+            match reply.and_then(|response| read(response.reply)) {
                 Ok(answers) => {
                     for ((place, _), answer) in opened.iter().zip(answers) {
                         results[*place] = answer.map_err(HandleError::Refused);

@@ -1,16 +1,14 @@
 //! Sends messages to the partitions of a queue.
 //!
-//! On a FIFO queue the message group decides, always in the same way. On a standard queue a whole request
+//! On a FIFO queue the message group decides: see `send_fifo.rs`. On a standard queue a whole request
 //! goes to one partition, drawn anew for each request. It stays the same on every attempt. Another one is
 //! tried only after an answer that proves that the first attempt had no effect.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use bytes::Bytes;
-use futures_util::future::join_all;
-use hikyaku_metadata::{QueueRecord, message_group_partition};
-use hikyaku_queue::{Feature, Operation, PartitionId, Reply, SendError, SendMessage, Sent};
+use hikyaku_metadata::QueueRecord;
+use hikyaku_queue::{Feature, Operation, Reply, SendError, SendMessage, Sent};
 
 use super::{Outgoing, SendFailure, unexpected};
 use crate::digest_prefix;
@@ -25,11 +23,14 @@ type Answers = Vec<Result<Sent, SendError>>;
 
 /// The messages of a request for one partition, in their order, and their places in the request.
 #[derive(Default)]
-struct Part {
-    places: Vec<usize>,
-    messages: Vec<SendMessage>,
-    bodies: Vec<Bytes>,
+pub(super) struct Part {
+    pub places: Vec<usize>,
+    pub messages: Vec<SendMessage>,
+    pub bodies: Vec<Bytes>,
 }
+
+/// A message with its place and its body.
+type Entry = (usize, SendMessage, Bytes);
 
 impl Node {
     /// What to put before a message so that receives return the digest of its body. Empty if the body is short, or the
@@ -63,50 +64,11 @@ impl Node {
                 Err(error) => vec![Err(SendFailure::Call(error)); count],
             };
         }
-        let parts = by_message_group(queue, messages);
-        let is_split = parts.len() > 1;
-        let sends = parts
-            .into_iter()
-            .map(|(partition, part)| self.send_by_group(queue, partition, part, is_split));
-        let mut placed: Vec<(usize, Result<Sent, SendFailure>)> = Vec::with_capacity(count);
-        for (places, answers) in join_all(sends).await {
-            match answers {
-                Ok(answers) => {
-                    let answers = answers.into_iter().map(|it| it.map_err(SendFailure::from));
-                    placed.extend(places.into_iter().zip(answers));
-                }
-                Err(error) => {
-                    let failed = |place| (place, Err(SendFailure::Call(error)));
-                    placed.extend(places.into_iter().map(failed));
-                }
-            }
-        }
-        placed.sort_unstable_by_key(|(place, _)| *place);
-        placed.into_iter().map(|(_, result)| result).collect()
-    }
-
-    async fn send_by_group(
-        &self,
-        queue: &QueueRecord,
-        partition: PartitionId,
-        mut part: Part,
-        is_split: bool,
-    ) -> (Vec<usize>, Result<Answers, CallError>) {
+        let mut part = whole(messages);
         if let Err(error) = self.seal_part(queue, &mut part).await {
-            return (part.places, Err(error));
+            return vec![Err(SendFailure::Call(error)); count];
         }
-        let (places, mut request) = self.send_request(queue, part);
-        request.partition = partition;
-        let reply = self.call_for_batch(request, is_split).await;
-        let answers = match reply.and_then(answers_in) {
-            Ok(Some(answers)) => Ok(answers),
-            Ok(None) => {
-                tracing::error!(queue = ?queue.descriptor.id, partition = partition.0, "a partition of a FIFO queue rejected a send");
-                Err(CallError::Unavailable { no_effect: true })
-            }
-            Err(error) => Err(error),
-        };
-        (places, answers)
+        self.send_by_groups(queue, part).await
     }
 
     async fn send_anywhere(
@@ -115,7 +77,7 @@ impl Node {
         mut part: Part,
     ) -> Result<Answers, CallError> {
         self.seal_part(queue, &mut part).await?;
-        let (_, mut request) = self.send_request(queue, part);
+        let mut request = self.send_request(queue, part);
         let mut newer: Option<Arc<QueueRecord>> = None;
         for _ in 0..MOVES_MAX {
             let record = newer.as_deref().unwrap_or(queue);
@@ -160,13 +122,13 @@ impl Node {
         newer.ok_or(CallError::QueueGone)
     }
 
-    fn send_request(&self, queue: &QueueRecord, part: Part) -> (Vec<usize>, Request) {
+    fn send_request(&self, queue: &QueueRecord, part: Part) -> Request {
         let operation = Operation::Send {
             messages: part.messages,
         };
         let mut request = self.request(queue, queue.descriptor.spread[0], operation);
         request.bodies = part.bodies;
-        (part.places, request)
+        request
     }
 }
 
@@ -186,34 +148,36 @@ fn whole(messages: Vec<Outgoing>) -> Part {
         bodies: Vec::with_capacity(messages.len()),
     };
     for (place, message) in messages.into_iter().enumerate() {
-        part.push(place, message);
-    }
-    part
-}
-
-/// A message without a group goes to some partition, which refuses it.
-fn by_message_group(queue: &QueueRecord, messages: Vec<Outgoing>) -> BTreeMap<PartitionId, Part> {
-    let descriptor = &queue.descriptor;
-    let mut parts: BTreeMap<PartitionId, Part> = BTreeMap::new();
-    for (place, message) in messages.into_iter().enumerate() {
-        let group = message.message_group.as_deref().unwrap_or_default();
-        let partition = message_group_partition(descriptor.id, &descriptor.spread, group);
-        parts.entry(partition).or_default().push(place, message);
-    }
-    parts
-}
-
-impl Part {
-    fn push(&mut self, place: usize, message: Outgoing) {
-        self.places.push(place);
-        self.messages.push(SendMessage {
+        let sent = SendMessage {
             id: message.id,
             size_bytes: message.size_bytes,
             delay_ms: message.delay_ms,
             message_group: message.message_group,
             deduplication_id: message.deduplication_id,
             options: message.options,
-        });
-        self.bodies.push(message.body);
+        };
+        part.push((place, sent, message.body));
+    }
+    part
+}
+
+impl Part {
+    pub fn push(&mut self, (place, message, body): Entry) {
+        self.places.push(place);
+        self.messages.push(message);
+        self.bodies.push(body);
+    }
+
+    pub fn into_entries(self) -> impl Iterator<Item = Entry> {
+        let entries = self.places.into_iter().zip(self.messages).zip(self.bodies);
+        entries.map(|((place, message), body)| (place, message, body))
+    }
+}
+
+impl FromIterator<Entry> for Part {
+    fn from_iter<I: IntoIterator<Item = Entry>>(entries: I) -> Self {
+        let mut part = Self::default();
+        entries.into_iter().for_each(|entry| part.push(entry));
+        part
     }
 }

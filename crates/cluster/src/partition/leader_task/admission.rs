@@ -77,6 +77,17 @@ impl LeaderTask {
                     .with_machine(|machine| machine.0.outboxes().statistics_page(topic, after));
                 call.answer(Reply::Statistics(page), self.now_ms());
             }
+            Operation::QueryHandover(ref query) => {
+                let now_ms = self.now_ms();
+                match self
+                    .group
+                    .with_machine(|machine| machine.0.query_handover(&call.command, query, now_ms))
+                {
+                    Some(reply) => call.answer(reply, now_ms),
+                    // The slice gets its descriptor through the log.
+                    None => self.enqueue(call),
+                }
+            }
             Operation::ReadReplays => self.admit_read_replays(call),
             Operation::Turn(TurnCommand::Ask) => self.admit_ask(call),
             Operation::Turn(TurnCommand::Read) => self.admit_read_turn(call),

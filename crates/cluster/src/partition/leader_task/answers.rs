@@ -57,7 +57,10 @@ impl LeaderTask {
                 self.advancing.remove(&queue);
             }
             Operation::PutTimers(_) => self.report_due_ticks(),
-            Operation::PutDescriptor(_) => {
+            Operation::PutDescriptor(ref descriptor) => {
+                if descriptor.is_handing_over() {
+                    tracing::trace!(target: "crash_point", "handover_descriptor_applied");
+                }
                 self.wake_relay_if_needed();
 
                 if self
@@ -134,6 +137,10 @@ impl LeaderTask {
                 .fetch_add(effects.skipped, Ordering::Relaxed);
         }
         self.view.queue_reports.add_skipped(&effects.skipped_for);
+        if effects.has_forwarded {
+            tracing::trace!(target: "crash_point", "handover_message_forwarded");
+            self.view.wakeups.outboxes(self.partition).notify_one();
+        }
         for queue in effects.regrouped {
             self.pause_descriptors(queue);
         }

@@ -19,6 +19,7 @@ use crate::output::{escape, note};
 use anyhow::{Context, bail};
 use blocked::Blocked;
 use clap::{Args, Subcommand, ValueEnum};
+use hikyaku_admin_api::Handover;
 use hikyaku_admin_api::operations::{PauseQueue, ResumeQueue};
 use hikyaku_admin_api::replays::ReplayDescription;
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
@@ -268,6 +269,22 @@ async fn show_one(args: &TenantArgs, queue: &str, groups: Option<u8>) -> anyhow:
     for group in stats.paused_message_groups.iter().flatten() {
         table.row(["paused group", group.as_str()]);
     }
+    if let Some(partitions) = stats.partitions {
+        table.row(["partitions", &*partitions.to_string()]);
+    }
+    for handover in stats.handovers.iter().flatten() {
+        let Handover {
+            from_partitions,
+            to_partitions,
+            waits_for,
+            ..
+        } = handover;
+        let change = format!("from {from_partitions} to {to_partitions}, waiting for {waits_for}");
+        table.row(["changing partitions", &*change]);
+    }
+    if let Some(reason) = &stats.keeps_width {
+        table.row(["keeps its width", reason.as_str()]);
+    }
     let history = read_history(&mut queues, queue, &attributes).await;
     if let Some(history) = &history {
         replay::add_rows(&mut table, history);
@@ -295,6 +312,15 @@ async fn show_one(args: &TenantArgs, queue: &str, groups: Option<u8>) -> anyhow:
         });
         if let Some(backup) = &stats.restoring_from {
             all["RestoringFrom"] = json!(backup);
+        }
+        if let Some(partitions) = stats.partitions {
+            all["Partitions"] = json!(partitions);
+        }
+        if let Some(handovers) = &stats.handovers {
+            all["Handovers"] = json!(handovers);
+        }
+        if let Some(reason) = &stats.keeps_width {
+            all["KeepsWidth"] = json!(reason);
         }
         if let Some(history) = &history {
             all["HistoryStartMs"] = json!(history.history_start_ms);

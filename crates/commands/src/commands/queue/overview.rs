@@ -128,6 +128,8 @@ impl From<v1::Queue> for ListedQueue {
                 paused_message_groups: None,
                 restoring_from: queue.restoring_from,
                 partitions: None,
+                handovers: None,
+                keeps_width: None,
                 encrypted: None,
                 may_have_plaintext: None,
             },

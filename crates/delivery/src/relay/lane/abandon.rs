@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hikyaku_cluster::extension::Request;
-use hikyaku_metadata::{QueueRecord, message_group_partition};
+use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{Destination, Feature, Item, Operation, Outboxes, QueueId, Redirect, Reply};
 
 use super::{BATCH_BYTES_MAX, Budget, Lane, Stall, weight};
@@ -110,13 +110,13 @@ impl Lane<'_> {
             _ => {}
         }
         let mut dead_letters = BTreeMap::new();
-        for ((item, record), body) in grouped.iter().zip(bodies) {
+        for ((item, record), (_, body)) in grouped.iter().zip(bodies) {
             let (message, _) = render(item, 0, &body, record).ok_or(Stall::Unreadable)?;
             let (queue, group) = (
                 record.descriptor.id,
                 message.message_group.unwrap_or_default(),
             );
-            let partition = message_group_partition(queue, &record.descriptor.spread, &group);
+            let partition = record.descriptor.address_of(&group);
             dead_letters.insert(item.number, Destination { queue, partition });
         }
         Ok(Redirect {
@@ -148,9 +148,11 @@ impl Lane<'_> {
         for (item, dead_letter) in items {
             let record =
                 dead_letter.and_then(|target| self.node.catalogue().get(target.destination.queue));
-            if let Some(record) =
-                record.filter(|record| record.is_fifo() && record.descriptor.spread.len() > 1)
-            {
+            if let Some(record) = record.filter(|record| {
+                record.is_fifo()
+                    && (record.descriptor.spread.len() > 1
+                        || record.descriptor.generation_number() > 0)
+            }) {
                 if !budget.take(weight(&item)) {
                     break;
                 }

@@ -91,7 +91,10 @@ impl Lane<'_> {
         }
         let lanes = Arc::strong_count(&self.relays.of(to.partition).backlogged_lanes) - 1;
         let batch_factor = self.cap_by_share(to, (BATCH_FACTOR_MAX / lanes).max(1));
-        let batches_max = if level.supports(Feature::PipelinedDeliveries) && !self.is_buffer(to) {
+        let batches_max = if level.supports(Feature::PipelinedDeliveries)
+            && !self.is_buffer(to)
+            && !self.is_split(to)
+        {
             (batch_factor / PIPELINED_FACTOR_MIN).max(1)
         } else {
             1
@@ -110,6 +113,12 @@ impl Lane<'_> {
             let first = outboxes.items_after(destination, 0).next();
             first.is_some_and(|item| item.purpose == Purpose::Buffer)
         })
+    }
+
+    /// Whether batches are split among the partitions of a FIFO queue. A part cannot name its predecessor.
+    fn is_split(self, destination: Destination) -> bool {
+        let queue = self.node.catalogue().get(destination.queue);
+        queue.is_some_and(|queue| queue.descriptor.generation_number() > 0)
     }
 
     /// Whether more items wait behind a batch.

@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::ControlError;
-use hikyaku_delivery::records::check_tags;
 use hikyaku_delivery::records::{attributes_of, to_metadata};
+use hikyaku_delivery::records::{check_tags, require_feature};
 use hikyaku_metadata::{
-    CreateQueue, CreateTopic, DeleteQueueError, QueueRecord, SubscriptionState, TagQueue,
+    CreateQueue, CreateTopic, DeleteQueueError, Feature, QueueRecord, SubscriptionState, TagQueue,
     TagQueueError, UntagQueue, UpdateTopic,
 };
 use hikyaku_sns::archive::timestamp;
@@ -17,7 +17,7 @@ use hikyaku_sns::policy::check_restrictions;
 use hikyaku_sns::request::GivenAttributes;
 use hikyaku_sns::response::{AttributeMap, PAGE, Topic, Topics, end_page};
 use hikyaku_sns::tags::{self, Tags};
-use hikyaku_sns::topic_attributes::TopicAttributes;
+use hikyaku_sns::topic_attributes::{SPREAD, TopicAttributes};
 
 use super::call::{ATTEMPTS, Call};
 use super::errors::{is_conflict, of_change, unavailable};
@@ -32,6 +32,9 @@ pub(crate) async fn create(
 ) -> Result<TopicArn, SnsError> {
     let given = TopicAttributes::of_new(name, given)?;
     check_tags(call.node, &tags, SnsError::invalid).await?;
+    if given.spread().is_some() {
+        require_feature(call.node, Feature::FifoHandover, SPREAD, SnsError::invalid).await?;
+    }
     let arn = TopicArn {
         region: call.region.to_owned(),
         account: call.tenant.account.clone(),

@@ -13,6 +13,7 @@ use crate::record::attributes::{AttributeError, AttributeName, Attributes};
 use crate::record::cluster::ClusterRecord;
 use crate::record::flow_control;
 use crate::record::hidden::QueueRole;
+use crate::record::kept_width::KeptWidth;
 use crate::record::limits::Limit;
 use crate::record::queue::{IN_FLIGHT_LIMIT, QueueRecord, Settings};
 use crate::record::tenant_id::TenantId;
@@ -143,8 +144,15 @@ impl CreateQueue {
         self.attributes
             .check(self.fifo, &Settings::default(), state.formats)?;
         let options = QueueOptions::of(&self.attributes.tagged);
-        let fixed_width = self.attributes.spread_width.unwrap_or(0);
-        flow_control::check(&options, self.fifo, fixed_width as usize)?;
+        let asked = self.attributes.spread_width.unwrap_or(0);
+        flow_control::check(
+            &options,
+            self.fifo,
+            if self.fifo { 0 } else { asked as usize },
+        )?;
+        if self.fifo && !matches!(hint, Hint::Restore(_)) {
+            self.check_fifo_width(asked, &options)?;
+        }
         if !state.takes_queues(self.tenant) {
             return Err(CreateQueueError::TenantNotActive);
         }
@@ -173,6 +181,18 @@ impl CreateQueue {
             queue,
             existed: false,
         })
+    }
+
+    fn check_fifo_width(&self, asked: u32, options: &QueueOptions) -> Result<(), AttributeError> {
+        if asked > 0
+            && self.attributes.deduplication_scope != Some(DeduplicationScope::MessageGroup)
+        {
+            return Err(AttributeError::KeepsWidth(KeptWidth::QueueScope));
+        }
+        if asked > 1 && flow_control::needs_one_partition(options, true) {
+            return Err(AttributeError::FlowControlWithSpread);
+        }
+        Ok(())
     }
 
     /// The record of the new queue, with its id and partitions.
@@ -238,13 +258,10 @@ impl CreateQueue {
         }
         let asked = self.attributes.spread_width.unwrap_or(0);
         let width = first_width(self.kind(), asked);
-        if !self.fifo || !formats.supports(Feature::FifoWidthByNodes) {
+        if !self.fifo || asked > 0 || !formats.supports(Feature::FifoWidthByNodes) {
             return width;
         }
-        let nodes = cluster.nodes.iter().filter(|it| it.takes_replicas());
-        width
-            .min(u32::try_from(nodes.count()).unwrap_or(u32::MAX))
-            .max(1)
+        width.min(cluster.active_nodes()).max(1)
     }
 
     fn record(self, queue: QueueId, spread: Vec<PartitionId>, now: u64) -> QueueRecord {

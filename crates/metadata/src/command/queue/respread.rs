@@ -7,6 +7,7 @@ use crate::placement::spread::{SPREAD_MAX, is_spread, respread};
 use crate::record::mobility::Mobility;
 use crate::record::queue::QueueRecord;
 use crate::state::ClusterState;
+use crate::state::fifo_spread::move_groups;
 
 /// Replaces the spread of a queue, topic or bus. No message is copied. Requires [`Feature::LoadPlacement`].
 ///
@@ -35,8 +36,12 @@ impl Respread {
         let mut record = record.clone();
         let keeps_guests = !state.releases_guests(&record);
         let is_hidden = record.role().is_hidden();
+        let is_fifo = record.is_fifo();
         let descriptor = &mut record.descriptor;
-        respread(descriptor, self.spread);
+        match is_fifo {
+            true => move_groups(descriptor, self.spread),
+            false => respread(descriptor, self.spread),
+        }
         if is_hidden {
             descriptor.guests = std::mem::take(&mut descriptor.draining);
         } else if !keeps_guests {
@@ -48,6 +53,7 @@ impl Respread {
     fn is_allowed(&self, record: &QueueRecord, state: &ClusterState) -> bool {
         let current = &record.descriptor.spread;
         let is_possible = state.formats.supports(Feature::LoadPlacement)
+            && (!record.is_fifo() || state.has_changeable_groups(record))
             && record.descriptor.version == self.version
             && self.spread.len() <= SPREAD_MAX as usize
             && is_spread(&self.spread, state.partitions());

@@ -4,9 +4,10 @@ use crate::coded::{fields, variants};
 use crate::placement::spread::first_width;
 use crate::record::attributes::{AttributeError, Attributes};
 use crate::record::flow_control;
-use crate::record::queue::QueueRecord;
+use crate::record::kept_width::KeptWidth;
+use crate::record::queue::{FifoThroughputLimit, QueueRecord, Settings};
 use crate::state::ClusterState;
-use hikyaku_queue::{Feature, QueueId, QueueOptions};
+use hikyaku_queue::{DeduplicationScope, Feature, QueueId, QueueOptions};
 
 /// Sets some attributes of a queue, all or none.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -51,6 +52,7 @@ pub(super) fn set(
         record.options().history_seconds,
         record.history_start_ms(now_ms),
     );
+    let placement_before = group_placement(&record.settings);
     attributes.apply(&mut record.settings, &mut record.descriptor);
     let (options, fifo) = (record.options(), record.is_fifo());
     let fixed_width = match fifo {
@@ -60,7 +62,17 @@ pub(super) fn set(
         false => record.settings.spread_width as usize,
     };
     flow_control::check(&options, fifo, fixed_width)?;
-    if let Some(asked) = attributes.spread_width {
+    if state.has_changeable_groups(&record) {
+        check_group_width(attributes, &record, state)?;
+        let placement = group_placement(&record.settings);
+        if placement
+            .iter()
+            .zip(placement_before)
+            .any(|(now, before)| *now && !before)
+        {
+            state.widen_to_nodes(&mut record);
+        }
+    } else if let Some(asked) = attributes.spread_width.filter(|_| !fifo) {
         let width = first_width(record.descriptor.kind, asked);
         state.resize_spread(&mut record.descriptor, width);
     } else if !fifo
@@ -79,6 +91,32 @@ pub(super) fn set(
     }
     record.modified_at_ms = now_ms;
     Ok(state.change(record))
+}
+
+/// The settings whose beginning widens a FIFO queue: both parts of high throughput, and automatic placement.
+fn group_placement(settings: &Settings) -> [bool; 3] {
+    [
+        settings.deduplication_scope == DeduplicationScope::MessageGroup,
+        settings.fifo_throughput_limit == FifoThroughputLimit::PerMessageGroupId,
+        settings.spread_width == 0,
+    ]
+}
+
+/// Rejects a spread that the FIFO queue would never get. One that only has to wait is accepted.
+fn check_group_width(
+    attributes: &Attributes,
+    record: &QueueRecord,
+    state: &ClusterState,
+) -> Result<(), AttributeError> {
+    let Some(asked) = attributes.spread_width.filter(|asked| *asked > 0) else {
+        return Ok(());
+    };
+    let has_it = state.possible_width(asked) as usize == record.descriptor.spread.len();
+    match record.kept_width() {
+        None | Some(KeptWidth::Restoring | KeptWidth::Handovers) => Ok(()),
+        Some(KeptWidth::Limits | KeptWidth::History) if has_it => Ok(()),
+        Some(reason) => Err(AttributeError::KeepsWidth(reason)),
+    }
 }
 
 fields! { SetAttributes { queue, attributes } }

@@ -1,8 +1,6 @@
-use super::{
-    FIFO_SPREAD, MESSAGE_GROUP_SLOTS, home_partition, message_group_partition, message_group_slot,
-    mix, respread, spread,
-};
+use super::{FIFO_SPREAD, home_partition, respread, spread};
 use hikyaku_queue::{Descriptor, Extensions, PartitionId, Paused, QueueId, QueueKind, QueueState};
+use hikyaku_queue::{MESSAGE_GROUP_SLOTS, message_group_partition, message_group_slot, mix};
 use proptest::collection::vec;
 use proptest::prelude::{ProptestConfig, any, prop_assert, prop_assert_eq, proptest};
 use std::collections::BTreeSet;

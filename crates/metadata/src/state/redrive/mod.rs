@@ -54,6 +54,9 @@ impl ClusterState {
     pub(crate) fn update_descriptor(&self, record: &mut QueueRecord) {
         record.descriptor.redrive = self.redrive(record);
         record.descriptor.kind = self.kind(record);
+        if let Some(width) = self.due_width(record) {
+            self.resize_groups(&mut record.descriptor, width);
+        }
         let is_held = self.has_closed_fifo_target(record);
         record.descriptor.set_held_source(is_held);
         let is_exact = self.has_exact_limits(record);
@@ -186,6 +189,7 @@ impl ClusterState {
             && self.has_closed_fifo_target(record) == record.descriptor.is_held_source()
             && self.has_exact_limits(record) == record.descriptor.has_exact_limits()
             && !self.sources_split_groups(record)
+            && self.due_width(record).is_none()
             && self.kind(record) == record.descriptor.kind;
         (!is_current).then_some(record)
     }

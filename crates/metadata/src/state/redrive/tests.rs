@@ -10,12 +10,12 @@ use crate::command::queue::delete_queue::DeleteQueue;
 use crate::command::queue::set_attributes::SetAttributes;
 use crate::entry::{Envelope, encode_entry};
 use crate::machine::Metadata;
-use crate::placement::spread::mix;
 use crate::record::attributes::Attributes;
 use crate::record::cluster::{ClusterRecord, ClusterSettings};
 use crate::record::node::NodeRecord;
 use crate::record::queue::RedriveTarget;
 use crate::record::tenant_id::TenantId;
+use hikyaku_queue::mix;
 use hikyaku_queue::{FormatLevel, QueueId, RequestId};
 use std::collections::BTreeMap;
 

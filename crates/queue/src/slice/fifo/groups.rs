@@ -123,7 +123,9 @@ impl Fifo {
 
     /// Whether a group has something to hand out at `now`, given a token.
     pub(super) fn is_ready(&self, slot: u32, now: u64) -> bool {
-        self.head_visible_at(slot).is_some_and(|at| at <= now) && !self.is_paused(slot)
+        self.head_visible_at(slot).is_some_and(|at| at <= now)
+            && !self.is_paused(slot)
+            && !self.is_held(slot, self.group(slot).indexed_head)
     }
 
     /// Whether an operator has paused a group.

@@ -12,12 +12,13 @@
 //! An operator may pause a group: nothing of it is handed out, and it has no turn.
 //!
 //! Invariants, as of the last advance: a group has a turn exactly when its oldest message is
-//! visible and it is neither paused nor throttled; no group is empty;
+//! visible and it is neither paused, throttled nor held for an earlier generation; no group is empty;
 //! `oldest` has every group once, by its oldest message.
 
 mod ages;
 mod blocked;
 mod checkpoint;
+pub(crate) mod generations;
 mod group;
 mod groups;
 mod rates;
@@ -43,6 +44,7 @@ use crate::slice::group_rates::GroupRates;
 use crate::slice::lease::Lease;
 use crate::slice::receive_attempts::Attempts;
 use crate::slice::throttled::ThrottledGroups;
+use generations::Generations;
 use group::{GROUP_BYTES, Group};
 
 /// Untouched messages of one message group, sent at one log time while the queue has a delay.
@@ -68,6 +70,8 @@ pub(crate) struct Fifo {
     delay_ms: u64,
     /// The message groups of which nothing is handed out.
     paused: BTreeSet<String>,
+    /// `None` while the queue has the spread of its creation.
+    generations: Option<Box<Generations>>,
     tracked: TrackedMessages,
     transferred: TransferredMessages,
     sizes: Sizes,
@@ -97,6 +101,7 @@ impl Fifo {
             group_rates: None,
             throttled: ThrottledGroups::default(),
             allowance: 0,
+            generations: None,
             tracked: TrackedMessages::default(),
             transferred: TransferredMessages::default(),
             sizes: Sizes::default(),
@@ -129,12 +134,11 @@ impl Fifo {
         self.reindex(slot, now, false);
     }
 
-    /// Sets the scope of deduplication. Earlier ids are forgotten: in the other scope they could
-    /// match ids of other messages, which would be lost.
+    /// Sets the scope of deduplication. Earlier ids then match only within their own message groups.
     pub fn set_scope(&mut self, scope: DeduplicationScope) {
         if scope != self.scope {
             self.scope = scope;
-            self.deduplication = Deduplication::default();
+            self.deduplication.forget_keys_without_group();
         }
     }
 
@@ -484,5 +488,6 @@ impl Fifo {
             + self.delayed.len() * size_of::<Delayed>()
             + self.deduplication.bytes()
             + self.attempts.bytes()
+            + self.generation_bytes()
     }
 }

@@ -116,6 +116,8 @@ impl Fifo {
             received: Vec::new(),
             untouched: 0,
         };
+        let held_from = self.held_from(slot);
+        let is_released = |name: PackedName| held_from.is_none_or(|first| name < first);
         for name in &group.received {
             let tracked = self
                 .tracked
@@ -124,7 +126,11 @@ impl Fifo {
             let leaves = self.expiries.has_expired(*name, now)
                 || dead_lettering.takes(self.receives_here(*name, tracked));
             let room = dead_lettering.has_room(picked + pick.removed.len());
-            if tracked.visible_at > now || is_complete(&pick, budget) || (leaves && !room) {
+            if tracked.visible_at > now
+                || !is_released(*name)
+                || is_complete(&pick, budget)
+                || (leaves && !room)
+            {
                 return pick;
             }
             if leaves {
@@ -137,7 +143,7 @@ impl Fifo {
         }
         let due = |sent_at: u64| sent_at.saturating_add(self.delay_ms) <= now;
         for (name, _) in group.untouched.names().take_while(|(_, at)| due(*at)) {
-            if is_complete(&pick, budget) {
+            if is_complete(&pick, budget) || !is_released(name) {
                 break;
             }
             if !self.expiries.has_expired(name, now) {

@@ -22,6 +22,7 @@ impl Fifo {
         {
             let tracked = self.tracked.get(name);
             let slot = tracked.map(|it| it.group).or_else(|| self.oldest.get(name));
+            let slot = slot.filter(|slot| tracked.is_some() || !self.is_held(*slot, name));
             if let Some(held) = tracked.filter(|it| it.is_in_flight(now)) {
                 self.expiries.check_at(name, held.visible_at);
                 dead_lettering.pass();

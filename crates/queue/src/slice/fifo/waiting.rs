@@ -47,6 +47,7 @@ impl Fifo {
     ) -> impl Iterator<Item = (PackedName, Waiting)> {
         let group = self.group(slot);
         let is_paused = self.is_paused(slot);
+        let held_from = self.held_from(slot);
         let has_token = self.throttled.has_token(slot, now);
         let after = after.filter(|(head, _)| *head == group.indexed_head);
         let after = after.map_or(PackedName::new(0, 0), |(_, name)| name);
@@ -74,6 +75,9 @@ impl Fifo {
                     }
                     (false, true) => WaitsFor::Group,
                     (false, false) if is_paused => WaitsFor::Resume,
+                    (false, false) if held_from.is_some_and(|first| first <= name) => {
+                        WaitsFor::Group
+                    }
                     (false, false) if !has_token => WaitsFor::Limit(Limit::RatePerGroup),
                     (false, false) => WaitsFor::Receive,
                 };

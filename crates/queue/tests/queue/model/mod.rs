@@ -5,6 +5,7 @@ mod exact;
 mod exact_state;
 mod fair;
 mod flights;
+mod generations;
 mod history;
 mod limits;
 mod moves;
@@ -15,8 +16,8 @@ mod time;
 mod topics;
 
 use hikyaku_queue::{
-    Command, Delivery, Descriptor, FormatLevel, MessageId, MoveTaskId, Name, Operation,
-    PartitionId, QueueId, QueueState, Rate, ReplayOrder, Reply, RequestId,
+    Command, DeduplicationScope, Delivery, Descriptor, FormatLevel, MessageId, MoveTaskId, Name,
+    Operation, PartitionId, QueueId, QueueState, Rate, ReplayOrder, Reply, RequestId,
 };
 
 use flights::{Fair, MINUTE};
@@ -33,6 +34,7 @@ const DEFAULT_PRIORITY: usize = 1;
 #[derive(Debug, Clone)]
 struct Message {
     name: Name,
+    generation: u64,
     sent_at: u64,
     message_group: String,
     /// Log time from which it is visible, once it is on its own: received before, or sent with a delay.
@@ -109,7 +111,7 @@ struct Arriving {
 
 #[derive(Debug)]
 enum Cause {
-    DeadLetter { source: String },
+    DeadLetter { from: QueueId, source: String },
     MovedBack,
     Due { at: u64, ttl_seconds: Option<u32> },
 }
@@ -120,7 +122,9 @@ struct Remembered {
     deduplication_id: String,
     sent_at: u64,
     id: MessageId,
-    sequence: Option<u64>,
+    sequence: Option<u128>,
+    /// That of its send, at levels at which the id outlasts a change of scope.
+    scope: Option<DeduplicationScope>,
 }
 
 /// The deliveries that count against a rate, since its bucket was last full or the rate changed.
@@ -199,6 +203,8 @@ pub struct Model {
     arriving: Vec<Arriving>,
     /// The last item number of each delivery, by queue and source partition.
     taken: Vec<((QueueId, PartitionId), u64)>,
+    /// For split batches: the queue, source and address, the floor, and the numbers of the items.
+    split: Vec<((QueueId, PartitionId, PartitionId), u64, Vec<u64>)>,
     /// Queues at which messages arrived with the last entry.
     pub arrived: Vec<QueueId>,
     /// The level of the next entry.
@@ -237,6 +243,7 @@ impl Model {
             retried: vec![],
             arriving: vec![],
             taken: vec![],
+            split: vec![],
             arrived: vec![],
             level: FormatLevel::FIRST,
         }
@@ -288,7 +295,8 @@ impl Model {
         let now = self.now;
         self.arrived.clear();
         for arriving in std::mem::take(&mut self.arriving) {
-            let mut found = self.queues.iter_mut();
+            let stays = !self.is_forwarded(&arriving);
+            let mut found = self.queues.iter_mut().filter(|_| stays);
             let found = found.find(|queue| queue.descriptor.id == arriving.target);
             if let Some(queue) = found
                 && queue.descriptor.purge_epoch == arriving.purge_epoch
@@ -363,6 +371,9 @@ impl Model {
             return self.apply_for_topics(name, command);
         }
         match &command.operation {
+            Operation::Send { .. } if let Some(reply) = self.stale_route(command) => return reply,
+            // The responses depend on outboxes.
+            Operation::QueryHandover(_) => return Reply::Outdated,
             Operation::Replay(step) => return self.queue_mut(command.queue).replay(now, step),
             // Progress depends on outboxes, which the model does not have.
             Operation::ReadReplays => return Reply::Replays(vec![]),
@@ -444,6 +455,7 @@ impl Model {
                     target: redrive.target,
                     purge_epoch,
                     cause: Cause::DeadLetter {
+                        from: command.queue,
                         source: redrive.source.clone(),
                     },
                     message,

@@ -83,7 +83,8 @@ impl Model {
         let queue = queue.ok_or(Reply::TargetNeeded { target })?;
         let descriptor = &queue.descriptor;
         let mut takes = descriptor.spread.iter().chain(&descriptor.guests);
-        let here = takes.any(|partition| *partition == self.partition);
+        let here = descriptor.generation().is_some()
+            || takes.any(|partition| *partition == self.partition);
         let from = self.queue(id).expect("the command has met its queue");
         match here && from.is_fifo() == queue.is_fifo() {
             true => Ok(()),
@@ -205,6 +206,7 @@ impl Queue {
         }
         let mut sent_at = before.and_then(|letter| letter.sent_at);
         message.name = name;
+        message.generation = self.descriptor.generation_number();
         message.own_time = Some(now);
         if comes_back && !self.is_fifo() {
             sent_at = Some(now);
@@ -231,7 +233,7 @@ impl Queue {
             sent_at,
             moved_at: now,
             source: match arriving.cause {
-                Cause::DeadLetter { source } => Some(source),
+                Cause::DeadLetter { source, .. } => Some(source),
                 Cause::MovedBack | Cause::Due { .. } => None,
             },
             priority,

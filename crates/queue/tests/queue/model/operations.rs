@@ -14,8 +14,10 @@ struct Space {
     is_exceeded: bool,
 }
 
-fn sequence(name: Name) -> u64 {
-    139 * (1 << 56) + name.index * (1 << 16) + u64::from(name.ordinal)
+fn sequence(name: Name, generation: u64) -> u128 {
+    u128::from(139 + generation) * (1 << 56)
+        + u128::from(name.index) * (1 << 16)
+        + u128::from(name.ordinal)
 }
 
 impl Queue {
@@ -115,6 +117,7 @@ impl Queue {
         let is_on_its_own = delay > 0 || expires_at.is_some();
         let message = Message {
             name,
+            generation: self.descriptor.generation_number(),
             sent_at: now,
             message_group: group.clone(),
             own_time: (is_on_its_own && !self.is_fifo()).then_some(now + delay),
@@ -179,7 +182,8 @@ impl Queue {
         }
         let first = self.remembered.iter().find(|remembered| {
             remembered.deduplication_id == deduplication_id
-                && (dedup_scope == DeduplicationScope::Queue
+                && ((dedup_scope == DeduplicationScope::Queue
+                    && remembered.scope != Some(DeduplicationScope::MessageGroup))
                     || remembered.message_group == message_group)
         });
         if let Some(first) = first {
@@ -189,7 +193,11 @@ impl Queue {
                 duplicate: true,
             });
         }
-        let (id, sequence) = (sent.id, self.is_fifo().then_some(sequence(name)));
+        let (id, sequence) = (
+            sent.id,
+            self.is_fifo()
+                .then_some(sequence(name, self.descriptor.generation_number())),
+        );
         let sent_at = now;
         self.remembered.push(Remembered {
             message_group,
@@ -197,6 +205,10 @@ impl Queue {
             sent_at,
             id,
             sequence,
+            scope: self
+                .level
+                .supports(Feature::FifoHandover)
+                .then_some(dedup_scope),
         });
         Ok(Sent {
             id,
@@ -380,7 +392,8 @@ impl Queue {
             let left = left.min(self.tokens(Some(&message_group), now));
             let of_this_group = |m: &&Message| m.message_group == message_group;
             let group = self.messages.iter().filter(of_this_group);
-            let visible = group.take_while(|message| self.visible_at(message) <= now);
+            let visible = group
+                .take_while(|message| self.visible_at(message) <= now && !self.is_held(message));
             let names: Vec<Name> = visible.map(|message| message.name).collect();
             let mut chosen = vec![];
             let messages_before = self.messages.len();
@@ -440,7 +453,7 @@ impl Queue {
             receive_count: message.count,
             first_received_at: message.first_received_at,
             deadline: until,
-            sequence: is_fifo.then_some(sequence(name)),
+            sequence: is_fifo.then_some(sequence(name, message.generation)),
             receipt: ReceiptHandle {
                 partition,
                 queue,

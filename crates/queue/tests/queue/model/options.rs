@@ -228,7 +228,7 @@ impl Queue {
             let message = self.message(name).unwrap().clone();
             let stays_until = match message.own_time {
                 until if self.is_in_flight(&message, now) => until,
-                None if !message.is_head => Some(u64::MAX),
+                None if !message.is_head || self.is_held(&message) => Some(u64::MAX),
                 _ => None,
             };
             if let Some(until) = stays_until {

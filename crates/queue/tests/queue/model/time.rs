@@ -162,7 +162,8 @@ impl Queue {
             self.head(message_group),
             &self.descriptor.paused.message_groups,
         );
-        !paused.contains(message_group) && head.is_some_and(|head| self.visible_at(&head) <= now)
+        !paused.contains(message_group)
+            && head.is_some_and(|head| self.visible_at(&head) <= now && !self.is_held(&head))
     }
 
     /// Puts a group in its place among the turns.
@@ -219,6 +220,7 @@ impl Queue {
             };
             self.keep_leases(leases);
         } else {
+            self.follow_generations(&newer);
             self.descriptor = newer;
             self.file_all(now, |_, head| head.name);
         }

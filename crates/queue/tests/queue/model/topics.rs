@@ -8,6 +8,7 @@ impl Model {
     /// Applies a command that has passed the checks of its deadline, its request id and its descriptor.
     pub(super) fn apply_for_topics(&mut self, first: Name, command: &Command) -> Reply {
         let reply = match &command.operation {
+            Operation::Deliver(_) if self.stale_route(command).is_some() => return Reply::Outdated,
             Operation::Deliver(deliver) => return self.deliver(first, command.queue, deliver),
             Operation::Publish(publish) => self.publish(first, command, publish),
             Operation::Report(_) => Reply::Recorded,
@@ -55,9 +56,20 @@ impl Model {
         let (now, key) = (self.now, (id, deliver.source));
         let taken = self.taken.iter().filter(|(it, _)| *it == key);
         let highest = taken.map(|(_, number)| *number).max();
+        let is_taken = |number: u64| {
+            let Some(split) = deliver.split else {
+                return Some(number) <= highest;
+            };
+            let mut batches = self
+                .split
+                .iter()
+                .filter(|(key, ..)| *key == (id, deliver.source, split.address));
+            (split.address == self.partition && Some(number) <= highest)
+                || batches.any(|(_, floor, numbers)| number <= *floor || numbers.contains(&number))
+        };
         let named = (first.ordinal..).zip(&deliver.messages);
         let new: Vec<_> = named
-            .filter(|(_, (number, _))| Some(*number) > highest)
+            .filter(|(_, (number, _))| !is_taken(*number))
             .collect();
         let Some((_, (last, _))) = new.last() else {
             return Reply::Delivered { inserted: 0 };
@@ -82,17 +94,26 @@ impl Model {
         }
         queue.pass_time(now);
         queue.used_at = now;
-        for (ordinal, (_, message)) in &new {
+        for (ordinal, (number, message)) in &new {
             let name = Name {
                 ordinal: *ordinal,
                 ..first
             };
             let deduplicates = !queue.is_fifo() && queue.level.supports(Feature::ExactLimits);
-            if !deduplicates || !queue.accept(now, name, message, false).unwrap().duplicate {
+            if let Some(past) = deliver.pasts.get(number) {
+                queue.take_forwarded(now, name, message, past);
+            } else if !deduplicates || !queue.accept(now, name, message, false).unwrap().duplicate {
                 queue.insert(now, name, message);
             }
         }
-        self.taken.push((key, *last));
+        match deliver.split {
+            Some(split) => {
+                let numbers = new.iter().map(|(_, (number, _))| *number).collect();
+                self.split
+                    .push(((id, deliver.source, split.address), split.floor, numbers));
+            }
+            None => self.taken.push((key, *last)),
+        }
         Reply::Delivered {
             inserted: new.len() as u32,
         }

@@ -5,7 +5,8 @@
 
 use hikyaku_cluster::ControlError;
 use hikyaku_metadata::{
-    AttributeError, Attributes, FifoThroughputLimit, QueueRecord, RedriveTarget, SetAttributesError,
+    AttributeError, AttributeName, Attributes, Feature, FifoThroughputLimit, QueueRecord,
+    RedriveTarget, SetAttributesError,
 };
 use hikyaku_queue::{DeduplicationScope, Extensions};
 use hikyaku_sqs::error::{ErrorCode, SqsError};
@@ -177,6 +178,13 @@ pub(crate) fn of_change(error: ControlError<SetAttributesError>) -> SqsError {
 pub(crate) fn refusal(error: AttributeError) -> SqsError {
     match error {
         AttributeError::FifoOnly(name) => SqsError::attribute_is_for_fifo(&name.to_string()),
+        AttributeError::StandardOnly(AttributeName::Spread) => {
+            refusal(AttributeError::RequiresLevel(Feature::FifoHandover.level()))
+        }
+        AttributeError::KeepsWidth(reason) => SqsError::invalid_option_value(
+            Name::Spread.as_str(),
+            &format!("the queue keeps its width, because {reason}"),
+        ),
         AttributeError::StandardOnly(name) => {
             SqsError::attribute_is_for_standard(&name.to_string())
         }

@@ -1,6 +1,6 @@
 //! `SetQueueAttributes`: changes attributes of a queue, all or none.
 
-use hikyaku_metadata::{QueueRecord, SetAttributes};
+use hikyaku_metadata::{Feature, QueueRecord, SetAttributes};
 use hikyaku_sqs::actions::set_queue_attributes::SetQueueAttributes;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName;
@@ -50,11 +50,16 @@ fn warn_if_scope_changes(
 ) {
     let name = QueueAttributeName::DeduplicationScope;
     let (tenant, queue, scope) = (record.tenant, record.name.as_str(), changed.string(name));
-    if scope == current.string(name) || !call.delivery.log_limit.allows(tenant) {
+    let keeps_ids = call
+        .node
+        .catalogue()
+        .formats()
+        .supports(Feature::FifoHandover);
+    if keeps_ids || scope == current.string(name) || !call.delivery.log_limit.allows(tenant) {
         return;
     }
     tracing::warn!(%tenant, queue, "a new DeduplicationScope forgets the deduplication ids, so retries of earlier sends are accepted as new");
     if scope == Some(SCOPE_QUEUE) && record.descriptor.spread.len() > 1 {
-        tracing::warn!(%tenant, queue, "the queue has several partitions and deduplicates only within each; for the scope `queue`, create a new one");
+        tracing::warn!(%tenant, queue, "the queue has several partitions and deduplicates only within each until `hikyaku cluster finalize`");
     }
 }

@@ -1,0 +1,227 @@
+//! Keeps the messages that move between partitions after a FIFO queue has changed its spread.
+//!
+//! Such a queue forwards its dead letters and its redriven messages through outboxes, so they move in both directions. One
+//! can leave a partition that is not copied yet for one that is. The backup therefore reads their queues again at the end,
+//! and adds what has arrived. A message that moved during the backup can then be in both of its queues.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use hikyaku_metadata::{QueueRecord, Records};
+use hikyaku_queue::{Destination, Partition, PartitionId, Purpose, QueueId};
+
+use super::{Run, messages};
+use crate::catalogue::{self, Catalogue};
+use crate::cluster::Cluster;
+use crate::error::Result;
+use crate::manifest::SectionKind;
+
+/// The pause before an outbox is read again, and the most pauses of one wait in which no item leaves. A relay needs one.
+const PAUSE: Duration = Duration::from_millis(500);
+const PAUSES_MAX: usize = 30;
+
+/// How often the queues are read again during a redrive, in which a message can move three times: out, back and out again.
+const ROUNDS_DURING_REDRIVES: usize = 4;
+
+impl<C: Cluster> Run<'_, '_, '_, C> {
+    /// Waits until the copied outboxes of changed FIFO queues are delivered, and raises their marks.
+    ///
+    /// Their items go to several partitions, so no high-water mark says whether the copy of the queue has them.
+    pub(super) async fn wait_for_split_outboxes(&mut self) -> Result<()> {
+        let changed = BTreeSet::from_iter(changed_queues(&self.catalogue.records).map(id_of));
+        let mut pauses = 0;
+        for position in 0..self.outboxes.len() {
+            let state = &self.outboxes[position].0;
+            let source = state.id();
+            let ends = state
+                .outboxes()
+                .ends()
+                .filter(|(to, ..)| changed.contains(&to.queue));
+            let awaited = Vec::from_iter(ends.map(|(to, _, last)| (to, last.number)));
+            let later = self.wait_for_items(source, &awaited, &mut pauses).await?;
+            for (to, last) in awaited {
+                let first_left = later.as_ref().and_then(|later| first_number(later, to));
+                let mark = first_left.map_or(last, |first| first - 1);
+                self.marks.insert((to, source), mark);
+            }
+        }
+        Ok(())
+    }
+
+    /// Whether a stalled outbox has resumed while its queue was copied. It is then unknown which of its items the copy has.
+    pub(super) fn has_uncertain_items(&self) -> bool {
+        self.outboxes.iter().any(|(state, _)| {
+            state.outboxes().ends().any(|(to, ..)| {
+                let key = (to, state.id());
+                let floor = self.split_floors.get(&key).copied().unwrap_or(0);
+                let mut unmarked = state.outboxes().items_after(to, self.marks[&key]);
+                unmarked.next().is_some_and(|item| item.number <= floor)
+            })
+        })
+    }
+
+    /// Adds the messages that have been forwarded since their partitions were copied. Returns the catalogue after that.
+    pub(super) async fn copy_forwarded(&mut self, mut last: Catalogue) -> Result<Catalogue> {
+        for round in 1..=ROUNDS_DURING_REDRIVES {
+            let targets = targets(&last.records);
+            if targets.is_empty() {
+                break;
+            }
+            self.pace.step("moving messages", 0, 0);
+            self.flush_forwarded().await?;
+            let records = targets
+                .iter()
+                .filter_map(|queue| last.records.queues.get(queue));
+            let hosts: BTreeSet<_> = records
+                .flat_map(|record| record.descriptor.visited())
+                .collect();
+            for partition in hosts {
+                self.copy_arrivals(partition, &targets).await?;
+            }
+            last = catalogue::of_cluster(self.cluster, self.pace).await?;
+            self.check_cluster(&last.cluster)?;
+            if round == 1 && !has_redrives(&self.catalogue.records, &last.records, &targets) {
+                break;
+            }
+        }
+        Ok(last)
+    }
+
+    /// Waits until the forwarded messages that are in outboxes now have arrived, and copies those that do not.
+    async fn flush_forwarded(&mut self) -> Result<()> {
+        let mut pauses = 0;
+        for source in 0..self.catalogue.partitions {
+            let Some(state) = self.state(source, true).await? else {
+                continue;
+            };
+            let outboxes = state.outboxes();
+            let last_forwarded = |to| {
+                let items = outboxes.items_after(to, 0);
+                let last = items
+                    .filter(|item| item.purpose == Purpose::Forward)
+                    .last()?;
+                Some((to, last.number))
+            };
+            let awaited = Vec::from_iter(outboxes.ends().filter_map(|(to, ..)| last_forwarded(to)));
+            let Some(later) = self
+                .wait_for_items(state.id(), &awaited, &mut pauses)
+                .await?
+            else {
+                continue;
+            };
+            let known = self.forwarded_through.entry(source).or_default();
+            let after = std::mem::replace(known, later.outboxes().last_number());
+            let stalled = || {
+                let destinations = later.outboxes().ends().map(|(to, ..)| to);
+                destinations.flat_map(|to| messages::forwarded_items(&later, to, after))
+            };
+            let names = stalled().map(|message| message.name).collect();
+            let bodies = self.store_bodies(&later, names).await?;
+            self.late_outboxes
+                .push((source, stalled().collect(), bodies));
+        }
+        Ok(())
+    }
+
+    /// Waits until each outbox has lost its items up to a number. Returns the partition's state if they stall.
+    async fn wait_for_items(
+        &mut self,
+        source: PartitionId,
+        awaited: &[(Destination, u64)],
+        pauses: &mut usize,
+    ) -> Result<Option<Partition>> {
+        let mut firsts_before = None;
+        while !awaited.is_empty()
+            && let Some(state) = self.state(source.0, true).await?
+        {
+            let firsts = awaited
+                .iter()
+                .filter_map(|(to, last)| first_number(&state, *to).filter(|first| first <= last));
+            let firsts = Vec::from_iter(firsts);
+            if firsts.is_empty() {
+                break;
+            }
+            if *pauses == PAUSES_MAX {
+                return Ok(Some(state));
+            }
+            *pauses += usize::from(
+                firsts_before
+                    .as_ref()
+                    .is_none_or(|before| *before == firsts),
+            );
+            firsts_before = Some(firsts);
+            tokio::time::sleep(PAUSE).await;
+        }
+        Ok(None)
+    }
+
+    async fn copy_arrivals(
+        &mut self,
+        partition: PartitionId,
+        targets: &BTreeSet<QueueId>,
+    ) -> Result<()> {
+        let Some(state) = self.state(partition.0, false).await? else {
+            return Ok(());
+        };
+        let copied_at = self
+            .copied_at
+            .insert(partition, state.applied().index)
+            .unwrap_or(0);
+        let all = targets
+            .iter()
+            .flat_map(|queue| messages::moved_since(&state, *queue, copied_at));
+        let arrivals = Vec::from_iter(all);
+        let names = arrivals.iter().map(|(_, message)| message.name).collect();
+        let bodies = self.store_bodies(&state, names).await?;
+        self.list_by_generation(partition.0, arrivals.into_iter(), &bodies)
+            .await
+    }
+
+    /// Lists the forwarded messages that were still in their outboxes at the end.
+    pub(super) async fn list_late_outboxes(&mut self) -> Result<()> {
+        for (source, messages, bodies) in std::mem::take(&mut self.late_outboxes) {
+            self.list(SectionKind::Outboxes, source, messages.into_iter(), &bodies)
+                .await?;
+        }
+        Ok(())
+    }
+}
+
+fn changed_queues(records: &Records) -> impl Iterator<Item = &QueueRecord> {
+    let queues = records.queues.values();
+    queues.filter(|record| record.descriptor.generation_number() > 0)
+}
+
+fn id_of(record: &QueueRecord) -> QueueId {
+    record.descriptor.id
+}
+
+/// The queues to which messages can be forwarded.
+fn targets(records: &Records) -> BTreeSet<QueueId> {
+    let with_dead_letter_queue = |record: &QueueRecord| {
+        let redrive = record.descriptor.redrive.as_ref();
+        redrive
+            .map(|redrive| redrive.target)
+            .into_iter()
+            .chain([id_of(record)])
+    };
+    changed_queues(records)
+        .flat_map(with_dead_letter_queue)
+        .collect()
+}
+
+/// Whether a move task of one of these queues has run between two catalogues.
+fn has_redrives(first: &Records, last: &Records, queues: &BTreeSet<QueueId>) -> bool {
+    queues.iter().any(|queue| {
+        let latest = |records: &Records| records.queues.get(queue)?.moves.first().cloned();
+        latest(last).is_some_and(|task| task.is_active() || Some(task) != latest(first))
+    })
+}
+
+fn first_number(state: &Partition, to: Destination) -> Option<u64> {
+    state
+        .outboxes()
+        .items_after(to, 0)
+        .next()
+        .map(|item| item.number)
+}

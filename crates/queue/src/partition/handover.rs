@@ -1,0 +1,202 @@
+//! Responds to queries about the former generations of a FIFO queue, and forwards the messages that move after a change.
+
+use super::Partition;
+use super::transfers::{Arrival, Transfer};
+use crate::backup::MessageState;
+use crate::command::Command;
+use crate::descriptor::Descriptor;
+use crate::handover::query::{HandoverQuery, Remainders};
+use crate::ids::{PackedName, PartitionId, QueueId};
+use crate::message_groups::message_group_partition;
+use crate::outbox::commands::Destination;
+use crate::outbox::forwarded::{Forwarded, Past};
+use crate::outbox::split_marks::SplitMarks;
+use crate::reply::{Reply, Sent};
+use crate::slice::Messages;
+use crate::slice::deduplication::GroupedId;
+use crate::slice::fifo::Fifo;
+use crate::slice::fifo::generations::Arrived;
+
+impl Partition {
+    /// The response to a query at `now`; `None` until the slice has the descriptor that the command names.
+    pub fn query_handover(
+        &self,
+        command: &Command,
+        query: &HandoverQuery,
+        now: u64,
+    ) -> Option<Reply> {
+        let queue = command.queue;
+        let slice = self.slice(queue)?;
+        if slice.descriptor.version < command.descriptor_version {
+            return None;
+        }
+        let Some(fifo) = self.fifo(queue) else {
+            return Some(Reply::Outdated);
+        };
+        Some(match query {
+            HandoverQuery::Ids(messages) => {
+                let window_ms = slice.deduplication_window_ms();
+                let known = messages.iter().map(|(group, id)| {
+                    let first = fifo.deduplication.first_in_group(GroupedId {
+                        scope: fifo.scope,
+                        message_group: group,
+                        id,
+                    })?;
+                    (first.sent_at.saturating_add(window_ms) > now).then(|| Sent {
+                        id: first.id,
+                        sequence: Some(fifo.sequence(first.name, self.epoch)),
+                        duplicate: true,
+                    })
+                });
+                Reply::KnownIds(known.collect())
+            }
+            // A message whose move the current entry has begun is neither in the slice nor in an outbox.
+            HandoverQuery::Remainders { .. } if !self.transfers.is_empty() => Reply::Outdated,
+            HandoverQuery::Remainders { salt } => {
+                let leaving = self.outboxes.dead_letters_from(queue);
+                Reply::Remainders(Remainders {
+                    generation: slice.descriptor.generation_number(),
+                    formers: fifo.remainders(&slice.descriptor, leaving, *salt),
+                })
+            }
+            HandoverQuery::Marks { source, address } => {
+                let outbox = Destination {
+                    queue,
+                    partition: *address,
+                };
+                Reply::Marks(self.split_marks(outbox, *source))
+            }
+        })
+    }
+
+    /// The queue's descriptor, if a command has routed its messages by an earlier generation.
+    pub(super) fn newer_generation(&self, command: &Command) -> Option<&Descriptor> {
+        // Behind lost entries, the descriptor may be a later one than the command met.
+        let descriptor = self
+            .descriptor(command.queue)
+            .filter(|_| self.after_loss.is_none())?;
+        descriptor
+            .is_stale_route(command.descriptor_version)
+            .then_some(descriptor)
+    }
+
+    /// What this partition has taken of an outbox of `source`.
+    pub fn split_marks(&self, outbox: Destination, source: PartitionId) -> SplitMarks {
+        self.outboxes.split_marks(outbox, source, self.id)
+    }
+
+    pub(super) fn fifo(&self, queue: QueueId) -> Option<&Fifo> {
+        match &self.slice(queue)?.messages {
+            Messages::Fifo(fifo) => Some(fifo),
+            Messages::Standard(_) => None,
+        }
+    }
+
+    /// Lets a slice follow the descriptor that the current command has brought.
+    pub(super) fn follow_generation(&mut self, queue: QueueId) {
+        let Some(hosted) = self.slices.get_mut(&queue) else {
+            return;
+        };
+        let slice = &mut *hosted.slice;
+        if let Messages::Fifo(fifo) = &mut slice.messages {
+            let bits = (self.applied.index << 16) + u64::from(self.transfers.first_ordinal);
+            fifo.follow_generation(Arrived {
+                descriptor: &slice.descriptor,
+                partition: self.id,
+                next_name: PackedName::from_bits(bits).unwrap_or(PackedName::LAST),
+                now: self.applied.now,
+            });
+        }
+    }
+
+    /// The outbox for a message that must not enter its target's slice here.
+    pub(super) fn forwarding_outbox(&self, transfer: &Transfer) -> Option<Destination> {
+        let deciding = match transfer.arrival {
+            Arrival::DeadLetter(_) => transfer.source,
+            Arrival::Redriven | Arrival::Due => transfer.target,
+        };
+        let descriptor = self.descriptor(deciding)?;
+        if descriptor.generation_number() == 0 {
+            return None;
+        }
+        let group = transfer
+            .message
+            .message_group
+            .as_deref()
+            .unwrap_or_default();
+        let address = descriptor.address_of(group);
+        let stays = match transfer.arrival {
+            Arrival::DeadLetter(_) => address == self.id,
+            Arrival::Due => {
+                message_group_partition(descriptor.id, &descriptor.spread, group) == self.id
+            }
+            // Even in its group's partition, it must not overtake those that were forwarded before a change.
+            Arrival::Redriven => false,
+        };
+        (!stays).then_some(Destination {
+            queue: transfer.target,
+            partition: address,
+        })
+    }
+
+    /// Appends a message to an outbox. `name` is the one that it would have got here.
+    pub(super) fn forward(&mut self, transfer: &Transfer, outbox: Destination, name: PackedName) {
+        let message = &transfer.message;
+        let day_ms = self.moment().day_ms;
+        let day = |at: u64| at.saturating_add_signed(self.day_offset_ms(at));
+        let mut forwarded = Forwarded {
+            message_group: message
+                .message_group
+                .as_deref()
+                .unwrap_or_default()
+                .to_owned(),
+            origin: None,
+            redriven: None,
+            past: Past {
+                sent_at_ms: None,
+                state: MessageState::default(),
+            },
+        };
+        let past = &mut forwarded.past;
+        match &transfer.arrival {
+            Arrival::Redriven => {
+                forwarded.redriven = Some(name.name());
+                past.sent_at_ms = Some(day_ms);
+            }
+            Arrival::Due => {
+                let ttl_ms = message
+                    .options
+                    .ttl_seconds
+                    .map(|seconds| u64::from(seconds) * 1_000);
+                past.state.expires_at_ms = ttl_ms.map(|ttl_ms| day_ms.saturating_add(ttl_ms));
+            }
+            Arrival::DeadLetter(source) => {
+                let generation = self
+                    .fifo(transfer.source)
+                    .map_or(0, |fifo| fifo.generation_of(message.name));
+                let before = message.transferred;
+                let received = before.filter(|before| before.receive_count > 0);
+                let first_received_at = received
+                    .map_or(message.tracked.first_received_at(), |before| {
+                        before.first_received_at
+                    });
+                let receive_count = message.tracked.receive_count;
+                forwarded.origin = Some((transfer.source, generation));
+                forwarded.redriven = before.and_then(|before| before.redriven_name());
+                past.sent_at_ms = before
+                    .map(|before| before.sent_at)
+                    .filter(|at| *at > 0)
+                    .map(day);
+                past.state = MessageState {
+                    receive_count,
+                    first_received_at_ms: (receive_count > 0).then(|| day(first_received_at)),
+                    dead_letter_source: Some(source.to_string()),
+                    is_expired: message.options.is_expired,
+                    ..MessageState::default()
+                };
+            }
+        }
+        self.outboxes
+            .forward(outbox, (message.body(), message.bytes), forwarded, day_ms);
+    }
+}
