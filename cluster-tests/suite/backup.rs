@@ -8,6 +8,7 @@ mod dry_run;
 mod fidelity;
 mod fixture;
 mod grants;
+mod handovers;
 mod identities;
 mod interruptions;
 mod later_access;

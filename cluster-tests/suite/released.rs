@@ -24,6 +24,7 @@ mod dead_letter_order;
 mod events;
 mod flow_control;
 mod grants;
+mod handovers;
 mod identities;
 mod identity_policies;
 mod large_batches;
@@ -391,6 +392,11 @@ async fn a_cluster_of_format_level_24_opens_whole() -> anyhow::Result<()> {
     check_cluster_of_level_17_or_later(24).await
 }
 
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_25_opens_whole() -> anyhow::Result<()> {
+    check_cluster_of_level_17_or_later(25).await
+}
+
 async fn check_cluster_of_level_17_or_later(level: u32) -> anyhow::Result<()> {
     let servers = check_cluster(&format!("level-{level}-cluster.tar.gz")).await?;
     waiting::accept_outage(&servers[0]).await?;
@@ -408,6 +414,9 @@ async fn check_cluster_of_level_17_or_later(level: u32) -> anyhow::Result<()> {
     }
     if level >= 22 {
         undone_receives::check(&servers[0]).await?;
+    }
+    if level >= 25 {
+        handovers::check(&servers[0]).await?;
     }
     events::check_extended(&servers[0]).await
 }

@@ -183,6 +183,7 @@ async fn writes_a_fixture() -> anyhow::Result<()> {
     super::flow_control::fill(&servers[0]).await?;
     super::large_batches::fill(&servers[0]).await?;
     super::undone_receives::fill(&servers[0]).await?;
+    super::handovers::fill(&servers[0]).await?;
     super::tenancy::fill(&servers[0]).await?;
     super::restored::fill(&servers[0]).await?;
     super::identities::fill(&servers[0]).await?;

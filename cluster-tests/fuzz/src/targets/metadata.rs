@@ -9,12 +9,13 @@ use std::collections::BTreeMap;
 use hikyaku_metadata::{
     AbandonMove, AccessKeyState, Attributes, CancelMoveTask, CertificateRecord, ChangeAccessKey,
     ChangeSettings, ClusterRecord, ClusterSettings, Command, CreateAccessKey, CreateQueue,
-    CreateTenant, DeleteQueue, DescriptorDelivered, Envelope, Found, GroupKey, JoinNode, Metadata,
-    MoveProgress, MoveTaskBlocked, MoveTaskReported, NodeRecord, NodeState, PartitionEmptied,
-    PurgeQueue, QueueRecord, ReplacePolicy, ReplicaDamaged, ReplicaId, ReplicaPromoted,
-    ReplicaRemoved, Replicas, Reply, Respread, SealedSecret, SetAttributes, SetNodeState,
-    SetReplication, SetTenantState, StartMove, StartMoveTask, SubscriptionRecord, TagQueue,
-    TenantId, TenantRecord, TenantState, UntagQueue, WidenSpread, decode_entry, encode_entry,
+    CreateTenant, DeleteQueue, DescriptorDelivered, Envelope, Found, GroupKey, HandoverReported,
+    JoinNode, Metadata, MoveProgress, MoveTaskBlocked, MoveTaskReported, NodeRecord, NodeState,
+    PartitionEmptied, PurgeQueue, QueueRecord, ReplacePolicy, ReplicaDamaged, ReplicaId,
+    ReplicaPromoted, ReplicaRemoved, Replicas, Reply, Respread, SealedSecret, SetAttributes,
+    SetNodeState, SetReplication, SetTenantState, StartMove, StartMoveTask, SubscriptionRecord,
+    TagQueue, TenantId, TenantRecord, TenantState, UntagQueue, WidenSpread, decode_entry,
+    encode_entry,
 };
 use hikyaku_queue::{MoveObstacle, MoveTaskId, PartitionId, QueueId, RequestId};
 
@@ -463,6 +464,11 @@ fn envelopes() -> Vec<Envelope> {
             partition: PartitionId(1),
         }),
         Command::WidenSpread(WidenSpread { queue, version: 3 }),
+        Command::HandoverReported(HandoverReported {
+            queue,
+            generation: 1,
+            remainders: [(0, hikyaku_queue::Remainder::NOTHING)].into(),
+        }),
         Command::Respread(Respread {
             queue,
             version: 4,

@@ -8,13 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_queue::{
     ChosenMessage, Command, DeduplicationScope, Descriptor, Extensions, FormatLevel,
-    LATEST_LOG_TIME, LimitUsage, MessageId, MoveOrder, MoveTaskId, Name, Operation, Partition,
-    PartitionId, Paused, QueueId, QueueKind, QueueOptions, QueueState, ReceiptHandle, Redrive,
-    Reply, RequestId, SendMessage, TurnCommand, VisibilityChange, decode_head, encode_head,
-    encode_head_with_level,
+    LATEST_LOG_TIME, MessageId, MoveOrder, MoveTaskId, Name, Operation, Partition, PartitionId,
+    Paused, QueueId, QueueKind, QueueState, ReceiptHandle, Redrive, Reply, RequestId, SendMessage,
+    VisibilityChange, decode_head, encode_head, encode_head_with_level,
 };
 
-use super::{queue_options, queue_restore, queue_timers, queue_topics};
+use super::{
+    queue_handover, queue_options, queue_restore, queue_timers, queue_topics, queue_turns,
+};
 use crate::memory::Bound;
 use crate::target::{Seen, Target, magnitude};
 
@@ -35,6 +36,7 @@ pub const CHECKPOINTS: Target = Target {
             prepared(),
             with_topics(),
             with_options(),
+            with_handovers(),
         ];
         states.iter().map(Partition::encode).collect()
     },
@@ -155,7 +157,7 @@ fn assert_sound(partition: &Partition) -> Vec<u8> {
 const NOW: u64 = 1_700_000_100_000;
 
 const PARTITION: PartitionId = PartitionId(3);
-const STANDARD: QueueId = QueueId(7);
+pub(super) const STANDARD: QueueId = QueueId(7);
 const FIFO: QueueId = QueueId(8);
 const TOPIC: QueueId = QueueId(10);
 const FIFO_TOPIC: QueueId = QueueId(11);
@@ -181,7 +183,7 @@ fn go_on(partition: &mut Partition) {
     }
 }
 
-fn descriptor(id: QueueId, kind: QueueKind) -> Descriptor {
+pub(super) fn descriptor(id: QueueId, kind: QueueKind) -> Descriptor {
     Descriptor {
         id,
         version: 1,
@@ -213,7 +215,7 @@ fn message(number: u8, message_group: Option<&str>) -> SendMessage {
     }
 }
 
-fn command(request: u128, queue: QueueId, operation: Operation) -> Command {
+pub(super) fn command(request: u128, queue: QueueId, operation: Operation) -> Command {
     Command {
         request_id: RequestId(request),
         not_after: NOW + 20_000,
@@ -342,7 +344,7 @@ fn with_topics() -> Partition {
 }
 
 /// The same with queues that have state of every option, and a running replay.
-fn with_options() -> Partition {
+pub(super) fn with_options() -> Partition {
     let mut partition = with_topics();
     let kinds = [(QueueKind::Standard, STANDARD), (by_group(), FIFO)];
     let mut commands = Vec::new();
@@ -510,7 +512,8 @@ fn operations() -> Vec<Vec<Command>> {
     ];
     entries.extend(topic_commands().into_iter().map(|it| vec![it]));
     entries.extend(option_commands().into_iter().map(|it| vec![it]));
-    entries.push(turn_commands());
+    entries.push(queue_turns::commands());
+    entries.push(handover_commands());
     let [limited, undo] = queue_options::undone_receive(RequestId(38));
     entries.push(vec![
         command(38, STANDARD, limited),
@@ -525,48 +528,25 @@ fn operations() -> Vec<Vec<Command>> {
     entries
 }
 
-/// Limits a queue on two partitions, and passes its delivery turn.
-fn turn_commands() -> Vec<Command> {
-    let mut limited = Descriptor {
-        version: 9,
-        guests: vec![PartitionId(7)],
-        ..descriptor(STANDARD, QueueKind::Standard)
+fn handover_commands() -> Vec<Command> {
+    let first = Descriptor {
+        version: 20,
+        ..descriptor(FIFO, by_group())
     };
-    limited
-        .extensions
-        .set(QueueOptions::MAX_IN_FLIGHT_PER_GROUP, Some(b"1".to_vec()));
-    limited.set_exact_limits(true);
-    let groups = vec![("g".into(), 1)];
-    let usage = LimitUsage {
-        slots: 1,
-        missing_ticks: 1,
-        group_slots: groups.clone(),
-        group_missing_ticks: groups,
-    };
-    let fence = (with_options().applied().index + 1) << 16;
-    let turns = [
-        TurnCommand::Grant {
-            fence,
-            is_first: true,
-            number: Some(1),
-            usage,
-        },
-        TurnCommand::Read,
-        TurnCommand::Revoke {
-            buckets_from: 1,
-            after: Some("f".into()),
-        },
-    ];
-    let operations = [Operation::PutDescriptor(limited)]
-        .into_iter()
-        .chain(turns.map(Operation::Turn));
-    (900..)
-        .zip(operations)
-        .map(|(request, operation)| Command {
-            descriptor_version: 9,
-            ..command(request, STANDARD, operation)
-        })
-        .collect()
+    let changes = queue_handover::changes(first, pair(20, Some("g")));
+    let commands = (950..)
+        .zip(changes)
+        .map(|(request, (descriptor_version, operation))| Command {
+            descriptor_version,
+            ..command(request, FIFO, operation)
+        });
+    commands.collect()
+}
+
+fn with_handovers() -> Partition {
+    let mut partition = with_topics();
+    apply(&mut partition, NOW - 400, &handover_commands());
+    partition
 }
 
 fn values() -> Vec<Vec<u8>> {

@@ -13,6 +13,7 @@ mod fair_shares;
 mod firing;
 mod flow_control;
 mod guards;
+mod handovers;
 mod harness;
 mod large_batches;
 mod limits;

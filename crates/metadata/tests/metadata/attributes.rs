@@ -78,7 +78,7 @@ fn a_changed_deduplication_scope_rules_once_every_member_knows_it() {
 
     let members = cluster.metadata.members().collect();
     let raise = RaiseFormats {
-        formats: FormatLevel::LATEST,
+        formats: FormatLevel::LAST_AUTOMATIC,
         known_by: members,
     };
     cluster.ask(2, Command::RaiseFormats(raise));

@@ -15,6 +15,7 @@ mod fixtures;
 mod flow_control;
 mod formats;
 mod grants;
+mod handovers;
 mod harness;
 mod identities;
 mod model;

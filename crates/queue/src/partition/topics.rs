@@ -216,15 +216,15 @@ impl Partition {
         let offset_ms = self.day_offset_ms(now);
         let log = |at_ms: u64| at_ms.saturating_add_signed(offset_ms.saturating_neg());
         let slice = self.use_slice(queue);
-        let deduplicates =
-            slice.descriptor.kind == QueueKind::Standard && level.supports(Feature::ExactLimits);
+        let is_fifo = slice.descriptor.kind != QueueKind::Standard;
+        let deduplicates = !is_fifo && level.supports(Feature::ExactLimits);
         let mut inserted = 0;
         for (ordinal, (number, message)) in (first_ordinal..).zip(&deliver.messages) {
             if *number <= mark || is_listed(*number) {
                 continue;
             }
             let name = PackedName::new(index, ordinal);
-            if let Some(past) = deliver.pasts.get(number) {
+            if let Some(past) = deliver.pasts.get(number).filter(|_| is_fifo) {
                 slice.accept_forwarded(name, (message, past), moment, log);
             } else if !deduplicates || deduplicate_standard(slice, name, message, now).is_none() {
                 slice.send(name, message, moment, level);

@@ -18,6 +18,7 @@ mod forced;
 mod formats;
 mod full_subscribers;
 mod handover_model;
+mod handovers;
 mod keyed_timers;
 mod large_batches;
 mod limit_script;

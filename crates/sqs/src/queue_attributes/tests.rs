@@ -504,10 +504,11 @@ fn a_standard_queue_can_be_spread_and_left_alone_again() {
 }
 
 #[test]
-fn a_fifo_queue_cannot_be_spread_by_its_owner() {
-    let refused = create(
-        "orders.fifo",
-        &[("FifoQueue", "true"), ("Hikyaku.Spread", "2")],
-    );
-    assert_eq!(refused.unwrap_err().code, ErrorCode::InvalidAttributeName);
+fn the_spread_of_a_fifo_queue_goes_with_a_deduplication_window() {
+    let given = [
+        ("FifoQueue", "true"),
+        ("Hikyaku.Spread", "2"),
+        ("Hikyaku.DeduplicationSeconds", "60"),
+    ];
+    assert!(create("orders.fifo", &given).is_ok());
 }

@@ -61,7 +61,10 @@ impl ClusterState {
         record.descriptor.set_held_source(is_held);
         let is_exact = self.has_exact_limits(record);
         record.descriptor.set_exact_limits(is_exact);
-        if self.sources_split_groups(record) {
+        // During a handover, a group can use up its tokens in two partitions.
+        let shares_rates =
+            record.descriptor.is_handing_over() && record.options().limits.is_per_group();
+        if shares_rates || self.sources_split_groups(record) {
             record.descriptor.allow_split_groups();
         }
     }

@@ -1,0 +1,200 @@
+//! One partition's part in the handover of a FIFO queue.
+
+use std::collections::BTreeSet;
+
+use hikyaku_queue::{
+    Command, DeduplicationScope, Deliver, Feature, FormatLevel, GroupFilter, HandoverQuery,
+    MessageState, Operation, PartitionId, Past, QueueKind, Remainder, Reply, Split,
+    message_group_partition,
+};
+
+use crate::support::{QUEUE, Queue, descriptor, grouped};
+
+/// The partition under test, and another one.
+const HERE: PartitionId = PartitionId(3);
+const THERE: PartitionId = PartitionId(4);
+
+const BY_GROUP: QueueKind = QueueKind::Fifo {
+    dedup_scope: DeduplicationScope::MessageGroup,
+};
+
+fn on(spread: &[PartitionId], level: FormatLevel) -> Queue {
+    let mut first = descriptor(QUEUE, BY_GROUP);
+    first.spread = spread.to_vec();
+    let mut queue = Queue::new(first);
+    queue.set_level_and_day(0, level, 0);
+    queue
+}
+
+fn move_to(queue: &mut Queue, spread: &[PartitionId]) {
+    queue.put(0, |descriptor| {
+        descriptor.begin_generation(spread);
+        descriptor.spread = spread.to_vec();
+    });
+    queue.reopen();
+}
+
+fn store_remainder(queue: &mut Queue, remainder: Remainder) {
+    queue.put(0, |descriptor| {
+        let mut formers = descriptor.former_spreads();
+        formers[0].remainder = remainder;
+        descriptor.set_former_spreads(formers);
+    });
+    queue.reopen();
+}
+
+/// The remainder of the first generation.
+fn remainder(queue: &mut Queue, salt: u64) -> Remainder {
+    match queue.apply(
+        0,
+        Operation::QueryHandover(HandoverQuery::Remainders { salt }),
+    ) {
+        Reply::Remainders(mut remainders) => remainders.formers.remove(&0).unwrap(),
+        other => panic!("{other:?}"),
+    }
+}
+
+/// Groups that a spread of both partitions has in the other one.
+fn groups_there() -> impl Iterator<Item = String> {
+    let groups = (0..).map(|number| format!("g{number}"));
+    groups.filter(|group| message_group_partition(QUEUE, &[HERE, THERE], group) == THERE)
+}
+
+#[test]
+fn a_send_by_an_earlier_generation_is_rejected_but_a_retry_gets_its_response() {
+    let mut queue = on(&[HERE], FormatLevel::LATEST);
+    let [applied, delayed] = ["a", "b"].map(|text| {
+        queue.command(Operation::Send {
+            messages: vec![grouped("g", text)],
+        })
+    });
+    let response = queue.apply_command(0, applied.clone());
+    move_to(&mut queue, &[HERE, THERE]);
+    assert_eq!(queue.apply_command(0, applied), response);
+    let current = Box::new(queue.descriptor.clone());
+    assert_eq!(queue.apply_command(0, delayed), Reply::StaleRoute(current));
+    assert_eq!(queue.counts(0), (1, 0, 0));
+}
+
+#[test]
+fn a_receive_stops_at_the_first_held_message_of_a_group_that_has_returned() {
+    let mut queue = on(&[HERE], FormatLevel::LATEST);
+    let group = groups_there().next().unwrap();
+    queue.send_to(0, &group, "early");
+    move_to(&mut queue, &[HERE, THERE]);
+    move_to(&mut queue, &[HERE]);
+    queue.send_to(0, &group, "late");
+    let received = queue.receive(0, 10);
+    assert_eq!(queue.texts(&received), ["early"]);
+    queue.delete(0, received[0].receipt).unwrap();
+    store_remainder(&mut queue, Remainder::NOTHING);
+    assert!(!queue.partition.has_candidate(QUEUE, 0));
+    store_remainder(&mut queue, Remainder::NOTHING);
+    assert_eq!(queue.receive_texts(0, 10), ["late"]);
+}
+
+#[test]
+fn a_bitmap_has_every_remaining_group_and_other_ones_with_each_salt() {
+    let mut queue = on(&[HERE], FormatLevel::LATEST);
+    let mut groups = groups_there();
+    let remaining = Vec::from_iter(groups.by_ref().take(3_000));
+    queue.send_messages(
+        0,
+        remaining.iter().map(|group| grouped(group, "m")).collect(),
+    );
+    move_to(&mut queue, &[HERE, THERE]);
+    let others = Vec::from_iter(groups.take(1_000));
+    let by_chance = [1, 2, 3, 4].map(|salt| {
+        let mut total = Remainder::NOTHING;
+        total.add(remainder(&mut queue, salt), salt);
+        assert_eq!(Remainder::decode(&total.encode()).as_ref(), Ok(&total));
+        assert!(matches!(total.groups, GroupFilter::Bitmap { .. }));
+        assert_eq!(total.group_count, 3_000);
+        assert!(remaining.iter().all(|group| total.groups.has_group(group)));
+        BTreeSet::from_iter(others.iter().filter(|group| total.groups.has_group(group)))
+    });
+    assert!(by_chance.iter().all(|groups| groups.len() < 150));
+    let always = others
+        .iter()
+        .filter(|group| by_chance.iter().all(|groups| groups.contains(group)));
+    assert_eq!(always.count(), 0);
+}
+
+#[test]
+fn an_id_from_before_the_level_is_recognised_until_the_scope_changes() {
+    let mut queue = on(&[HERE], FormatLevel(Feature::FifoHandover.level().0 - 1));
+    queue.send_to(0, "g", "old");
+    queue.set_level_and_day(0, FormatLevel::LATEST, 0);
+    queue.send_to(0, "g", "new");
+    assert!(queue.send_to(0, "g", "old").duplicate);
+    queue.put(0, |descriptor| descriptor.kind = crate::support::FIFO);
+    queue.reopen();
+    assert!(queue.send_to(0, "g", "new").duplicate);
+    assert!(!queue.send_to(0, "g", "old").duplicate);
+    assert!(!queue.send_to(0, "other", "new").duplicate);
+}
+
+#[test]
+fn sequence_numbers_rise_beyond_64_bits() {
+    let mut queue = on(&[HERE], FormatLevel::LATEST);
+    let mut previous = 0;
+    for change in 0..120 {
+        move_to(&mut queue, &[HERE]);
+        store_remainder(&mut queue, Remainder::NOTHING);
+        let reply = queue.send_messages(0, vec![grouped("g", &change.to_string())]);
+        assert_eq!(Reply::decode(&reply.encode()).as_ref(), Ok(&reply));
+        let sequence = queue.receive(0, 1)[0].clone();
+        queue.delete(0, sequence.receipt).unwrap();
+        let sequence = sequence.sequence.unwrap();
+        assert!(sequence > previous);
+        previous = sequence;
+    }
+    assert!(previous > u128::from(u64::MAX));
+}
+
+#[test]
+fn the_encodings_are_pinned() {
+    let mut queue = on(&[HERE], FormatLevel::LATEST);
+    move_to(&mut queue, &[HERE, THERE]);
+    let fields = Vec::from_iter(queue.descriptor.extensions.iter().map(|(_, value)| value));
+    assert_eq!(
+        fields,
+        [&[1, 1, 2, 1, 3, 2, 3, 4][..], &[1, 1, 0, 1, 3, 1, 0, 1]]
+    );
+    let past = Past {
+        sent_at_ms: Some(5),
+        state: MessageState::default(),
+    };
+    let deliver = Deliver {
+        source: THERE,
+        messages: Vec::new(),
+        capacity: None,
+        after: None,
+        split: Some(Split {
+            address: HERE,
+            floor: 9,
+        }),
+        pasts: [(10, past)].into(),
+    };
+    let marks = HandoverQuery::Marks {
+        source: THERE,
+        address: HERE,
+    };
+    let ids = HandoverQuery::Ids(vec![("g".to_owned(), "i".to_owned())]);
+    for (operation, stored) in [
+        (
+            Operation::Deliver(deliver),
+            &[34, 4, 0, 0, 0, 1, 3, 9, 1, 10, 1, 5, 1, 0, 0, 0, 0, 0, 0, 0][..],
+        ),
+        (Operation::QueryHandover(ids), &[33, 1, 1, 1, b'g', 1, b'i']),
+        (
+            Operation::QueryHandover(HandoverQuery::Remainders { salt: 7 }),
+            &[33, 2, 7],
+        ),
+        (Operation::QueryHandover(marks), &[33, 3, 4, 3]),
+    ] {
+        let command = queue.command(operation);
+        assert!(command.encode().ends_with(stored), "{:?}", command.encode());
+        assert_eq!(Command::decode(&command.encode()), Ok(command));
+    }
+}
