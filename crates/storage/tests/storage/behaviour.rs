@@ -269,7 +269,10 @@ fn a_pin_holds_its_checkpoint(place: &dyn Place) {
     assert_eq!(bodies, [(3, 1, body(3, 1, 5)), (8, 1, body(8, 1, 5))]);
     assert_eq!(pin.checkpoint().id, id(1, 9));
     drop(pin);
-    assert_eq!(group.checkpoint_ids(), [id(1, 29), id(1, 39)]);
+    // If the append has outrun the supply of spare segments, the log has also dropped the older of its two checkpoints.
+    let held = group.checkpoint_ids();
+    assert!(!held.contains(&id(1, 9)), "{held:?}");
+    assert_eq!(held.last(), Some(&id(1, 39)));
     close(log);
 }
 
