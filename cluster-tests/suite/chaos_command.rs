@@ -206,6 +206,7 @@ async fn one_version_passes_its_faults_through_the_upgrade_steps_and_leaves_no_f
     );
     assert_eq!(ended.report["topics_skipped"], Value::Null);
     assert!(ended.report["traffic"]["published"].as_u64() > Some(0));
+    assert!(ended.report["traffic"]["spread_changes"].as_u64() > Some(0));
     assert!(ended.page()?.contains("<strong>PASS</strong>"));
     assert_eq!(
         fs::read_dir(&ended.folder)?.count(),

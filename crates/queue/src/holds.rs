@@ -5,6 +5,7 @@ use crate::descriptor::Descriptor;
 use crate::exact_limits::{EXACT_LIMITS, SPLIT_GROUPS};
 use crate::extensions::ExtensionTag;
 use crate::format::{Feature, FormatLevel};
+use crate::handover::WIDENING_DUE;
 
 /// Of a restored queue: whether it is still closed.
 const CLOSED: ExtensionTag = ExtensionTag::new(Feature::RestoreHolds, 50);
@@ -57,7 +58,15 @@ impl Descriptor {
     pub fn is_routable_at(&self, level: FormatLevel) -> bool {
         let mut fields = self.extensions.iter();
         fields.all(|(tag, _)| {
-            tag.level() <= level || [CLOSED, HELD_SOURCE, EXACT_LIMITS, SPLIT_GROUPS].contains(&tag)
+            tag.level() <= level
+                || [
+                    CLOSED,
+                    HELD_SOURCE,
+                    EXACT_LIMITS,
+                    SPLIT_GROUPS,
+                    WIDENING_DUE,
+                ]
+                .contains(&tag)
         })
     }
 

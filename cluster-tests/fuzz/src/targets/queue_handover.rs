@@ -30,6 +30,7 @@ pub fn changes(first: Descriptor, messages: [SendMessage; 2]) -> Vec<(u64, Opera
     };
     narrow.set_former_spreads(formers);
     let past = Past {
+        purge_epoch: 0,
         sent_at_ms: Some(1_700_000_000_000),
         state: MessageState {
             receive_count: 2,

@@ -284,10 +284,11 @@ fn changes_that_delete_messages_come_with_a_warning() {
 }
 
 #[test]
-fn a_new_deduplication_scope_comes_with_a_warning() {
-    let mut server = Fixture(Server::start(&[]));
+fn queue_show_names_a_handover_and_what_it_waits_for() {
+    let server = Fixture(Server::start(&[]));
     server.ok("queue create steps.fifo");
-    server.ok("queue set steps.fifo DeduplicationScope=messageGroup");
-    let forgotten = "a new DeduplicationScope forgets the deduplication ids";
-    server.0.process.wait_for_line(forgotten).unwrap();
+    server.ok("send steps.fifo one --group g --deduplication-id a");
+    server.ok("queue set steps.fifo DeduplicationScope=messageGroup Hikyaku.Spread=2");
+    let shown = server.ok("queue show steps.fifo");
+    assert!(shown.contains("from 1 to 2, waiting for the "), "{shown}");
 }

@@ -26,14 +26,18 @@ const INTERVAL: Duration = Duration::from_secs(1);
 /// The least pause after a step while messages remain. Each change of a remainder is a new descriptor for all partitions.
 const PAUSE: Duration = Duration::from_millis(200);
 
-/// What each remaining group adds to the pause, so that counting the groups takes little of a partition's time.
+/// What each group of the fullest partition adds to the pause. A report then takes about a hundredth of that partition's time.
 const PAUSE_PER_GROUP: Duration = Duration::from_micros(25);
 
 /// The longest pause while messages remain.
-const PAUSE_MAX: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(3);
 
-/// The pause while only deduplication ids remain, and between two bitmaps. A bitmap differs in every report.
+/// The pause while only deduplication ids remain.
 const LONG_PAUSE: Duration = Duration::from_secs(5);
+
+/// The least and the most time until a bitmap of the same groups is stored again, with another salt.
+const RESALT_MIN: Duration = Duration::from_secs(2);
+const RESALT_MAX: Duration = Duration::from_secs(60);
 
 /// How long a partition may take: one without a leader must not keep the job's slot.
 const QUERY_LIMIT: Duration = Duration::from_secs(5);
@@ -47,6 +51,16 @@ struct Handover {
     home: PartitionId,
     /// When a remainder was last stored, or the job began.
     reported_at: Instant,
+    /// Doubles with each report that changes only a salt.
+    resalt_after: Duration,
+}
+
+/// What the partitions of a queue have responded.
+struct Responses {
+    /// The remainder of each former generation whose partitions have all responded.
+    remainders: BTreeMap<u64, Remainder>,
+    /// The most message groups in one partition.
+    groups_max: u64,
 }
 
 /// Starts a job for each queue with a handover whenever this node leads the metadata. Runs until it is dropped.
@@ -62,6 +76,7 @@ pub async fn supervise_handovers(view: Arc<ClusterView>) {
                 generation: record.descriptor.generation_number(),
                 home: record.descriptor.spread[0],
                 reported_at: Instant::now(),
+                resalt_after: RESALT_MIN,
             };
             ((job.queue, job.generation), job)
         };
@@ -109,21 +124,36 @@ impl Job for Handover {
             tracing::trace!(target: "crash_point", "handover_begun");
         }
         formers.retain(|former| former.remainder != Remainder::NOTHING);
-        let found = self.read_remainders(&descriptor, &formers).await;
-        if found.is_empty() {
+        let Responses {
+            remainders,
+            groups_max,
+        } = self.read_remainders(&descriptor, &formers).await;
+        if remainders.is_empty() {
             return Step::Stalled(None);
         }
-        let pause = pause_after(found.values(), found.len() == formers.len());
-        let takes_bitmaps = self.reported_at.elapsed() >= LONG_PAUSE;
-        let mut remainders = found;
-        remainders.retain(|generation, remainder| {
-            let is_stored = |former: &FormerSpread| {
-                (former.generation, &former.remainder) == (*generation, remainder)
-            };
-            let is_bitmap = matches!(remainder.groups, GroupFilter::Bitmap { .. });
-            !formers.iter().any(is_stored) && (takes_bitmaps || !is_bitmap)
-        });
-        if remainders.is_empty() {
+        let mut has_progressed = false;
+        let mut has_other_salt = false;
+        let mut holds_messages = false;
+        for former in &formers {
+            let stored = &former.remainder;
+            let found = remainders.get(&former.generation).unwrap_or(stored);
+            holds_messages |= found.groups != GroupFilter::NONE;
+            if differs_only_by_salt(found, stored) {
+                has_other_salt = true;
+            } else {
+                has_progressed |= found != stored;
+            }
+        }
+        let groups = u32::try_from(groups_max).unwrap_or(u32::MAX);
+        let pause = match holds_messages {
+            true => (PAUSE + PAUSE_PER_GROUP.saturating_mul(groups)).min(PAUSE_MAX),
+            false => LONG_PAUSE,
+        };
+        if has_progressed {
+            self.resalt_after = RESALT_MIN;
+        } else if has_other_salt && self.reported_at.elapsed() >= self.resalt_after {
+            self.resalt_after = (2 * self.resalt_after).min(RESALT_MAX);
+        } else {
             return Step::Progress(pause, None);
         }
         tracing::trace!(target: "crash_point", "handover_remainders_read");
@@ -161,56 +191,60 @@ impl Handover {
         })?
     }
 
-    /// The remainder of each former generation whose partitions have all responded.
+    /// The current partitions are asked too, for the number of their groups.
     async fn read_remainders(
         &self,
         descriptor: &Descriptor,
         formers: &[FormerSpread],
-    ) -> BTreeMap<u64, Remainder> {
+    ) -> Responses {
         let salt = descriptor.version;
         let partitions = formers.iter().flat_map(|former| &former.partitions);
-        let queries = BTreeSet::from_iter(partitions)
-            .into_iter()
-            .map(async |partition| {
-                let query = Operation::QueryHandover(HandoverQuery::Remainders { salt });
-                let request = Request {
-                    descriptor_version: descriptor.version,
-                    ..Request::new(*partition, self.queue, query)
-                };
-                let routed = timeout(QUERY_LIMIT, self.view.router.call(&request)).await;
-                match routed.ok()?.ok()?.reply {
-                    Reply::Remainders(Remainders {
-                        generation,
-                        formers,
-                    }) if generation == self.generation => Some((*partition, formers)),
-                    _ => None,
+        let partitions = BTreeSet::from_iter(partitions.chain(&descriptor.spread));
+        let queries = partitions.into_iter().map(async |partition| {
+            let query = Operation::QueryHandover(HandoverQuery::Remainders { salt });
+            let request = Request {
+                descriptor_version: descriptor.version,
+                ..Request::new(*partition, self.queue, query)
+            };
+            let routed = timeout(QUERY_LIMIT, self.view.router.call(&request)).await;
+            match routed.ok()?.ok()?.reply {
+                Reply::Remainders(found) if found.generation == self.generation => {
+                    Some((*partition, found))
                 }
-            });
-        let mut responses: BTreeMap<_, _> = join_all(queries).await.into_iter().flatten().collect();
+                _ => None,
+            }
+        });
+        let mut responses: BTreeMap<PartitionId, Remainders> =
+            join_all(queries).await.into_iter().flatten().collect();
+        let groups_max = responses
+            .values()
+            .map(|found| found.groups)
+            .max()
+            .unwrap_or(0);
         let totals = formers.iter().filter_map(|former| {
             let mut total = Remainder::NOTHING;
             for partition in &former.partitions {
-                if let Some(remainder) = responses.get_mut(partition)?.remove(&former.generation) {
+                if let Some(remainder) = responses
+                    .get_mut(partition)?
+                    .formers
+                    .remove(&former.generation)
+                {
                     total.add(remainder, salt);
                 }
             }
             Some((former.generation, total))
         });
-        totals.collect()
+        Responses {
+            remainders: totals.collect(),
+            groups_max,
+        }
     }
 }
 
-/// `is_complete` says whether these are the remainders of all former generations.
-fn pause_after<'a>(remainders: impl Iterator<Item = &'a Remainder>, is_complete: bool) -> Duration {
-    let with_messages = remainders.filter(|remainder| remainder.groups != GroupFilter::NONE);
-    let pauses = with_messages.map(|remainder| match remainder.groups {
-        GroupFilter::All => PAUSE_MAX,
-        _ => {
-            PAUSE_PER_GROUP.saturating_mul(u32::try_from(remainder.group_count).unwrap_or(u32::MAX))
-        }
-    });
-    match pauses.reduce(Duration::saturating_add) {
-        None if is_complete => LONG_PAUSE,
-        pause => (PAUSE + pause.unwrap_or_default()).min(PAUSE_MAX),
-    }
+/// A remainder only shrinks, so two with the same count have the same groups.
+fn differs_only_by_salt(found: &Remainder, stored: &Remainder) -> bool {
+    let is_bitmap = |remainder: &Remainder| matches!(remainder.groups, GroupFilter::Bitmap { .. });
+    is_bitmap(found)
+        && is_bitmap(stored)
+        && (found.group_count, found.has_ids) == (stored.group_count, stored.has_ids)
 }

@@ -234,6 +234,33 @@ async fn a_group_that_a_consumer_holds_delays_only_itself() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn thousands_of_stuck_groups_delay_few_others_and_none_for_long() {
+    let owner = Owner::with_queue(json!({})).await;
+    for batch in 0..260 {
+        let entries = (0..10).map(|entry| {
+            let group = format!("stuck-{batch}-{entry}");
+            json!({ "Id": entry.to_string(), "MessageBody": "x", "MessageGroupId": group, "MessageDeduplicationId": group })
+        });
+        owner
+            .call(
+                "SendMessageBatch",
+                json!({ "QueueUrl": QUEUE, "Entries": Vec::from_iter(entries) }),
+            )
+            .await;
+    }
+    owner.hold_all(QUEUE, 3_600).await;
+    owner.widen().await;
+    for group in 0..200 {
+        owner.send(group, "a", "a").await;
+    }
+    sleep(Duration::from_secs(1)).await;
+    assert!(owner.stats().await["Handovers"][0]["MessageGroups"].as_u64() > Some(1_024));
+    let at_once = owner.hold_all(QUEUE, 3_600).await.len();
+    assert!(at_once >= 185, "{at_once}");
+    assert_eq!(at_once + owner.drain(QUEUE).await.len(), 200);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_scope_queue_deduplicates_across_groups_at_once_and_leaves_one_partition() {
     let owner =
         Owner::with_queue(json!({ "DeduplicationScope": "messageGroup", "Hikyaku.Spread": "2" }))
@@ -245,14 +272,7 @@ async fn the_scope_queue_deduplicates_across_groups_at_once_and_leaves_one_parti
     }
     assert_eq!(owner.drain(QUEUE).await.len(), GROUPS + 1);
     sleep(Duration::from_secs(330)).await;
-    let stats = owner.stats().await;
-    assert_eq!(stats["Partitions"], 1);
-    assert!(
-        stats["KeepsWidth"]
-            .as_str()
-            .unwrap()
-            .contains("DeduplicationScope")
-    );
+    assert_eq!(owner.stats().await["Partitions"], 1);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

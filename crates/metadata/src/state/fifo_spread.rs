@@ -35,8 +35,11 @@ impl ClusterState {
             record.settings.spread_width,
         ) {
             (DeduplicationScope::Queue, _) => 1,
-            (DeduplicationScope::MessageGroup, 0) => return None,
             (DeduplicationScope::MessageGroup, _) if record.kept_width().is_some() => return None,
+            (DeduplicationScope::MessageGroup, 0) if record.descriptor.is_widening_due() => {
+                self.width_by_nodes(record)?
+            }
+            (DeduplicationScope::MessageGroup, 0) => return None,
             (DeduplicationScope::MessageGroup, asked) => self.possible_width(asked),
         };
         (width as usize != record.descriptor.spread.len()).then_some(width)
@@ -47,19 +50,24 @@ impl ClusterState {
         asked.min(SPREAD_MAX).min(self.partitions())
     }
 
-    /// Gives a FIFO queue a partition per node, as at its creation, unless it has as many or keeps its width.
-    pub(crate) fn widen_to_nodes(&self, record: &mut QueueRecord) {
-        let nodes = self.cluster().map_or(1, |cluster| cluster.active_nodes());
-        let width = self.possible_width(nodes.min(FIFO_SPREAD));
-        let is_narrower = record.descriptor.spread.len() < width as usize;
-        if is_narrower && record.settings.spread_width == 0 && record.kept_width().is_none() {
-            self.resize_groups(&mut record.descriptor, width);
+    /// Gives a FIFO queue the width that is due.
+    pub(crate) fn update_width(&self, record: &mut QueueRecord) {
+        if let Some(width) = self.due_width(record) {
+            let spread = self.resized_spread(&record.descriptor, width);
+            move_groups(&mut record.descriptor, spread);
         }
+        let still_waits =
+            record.descriptor.is_widening_due() && self.width_by_nodes(record).is_some();
+        record.descriptor.set_widening_due(still_waits);
     }
 
-    pub(crate) fn resize_groups(&self, descriptor: &mut Descriptor, width: u32) {
-        let spread = self.resized_spread(descriptor, width);
-        move_groups(descriptor, spread);
+    /// A partition per node, as at a creation, if the cluster chooses the queue's width and the queue has fewer.
+    fn width_by_nodes(&self, record: &QueueRecord) -> Option<u32> {
+        let settings = &record.settings;
+        let is_automatic = settings.deduplication_scope == DeduplicationScope::MessageGroup
+            && settings.spread_width == 0;
+        let width = self.possible_width(self.cluster()?.active_nodes().min(FIFO_SPREAD));
+        (is_automatic && record.descriptor.spread.len() < width as usize).then_some(width)
     }
 }
 

@@ -5,7 +5,9 @@ use hikyaku_metadata::{
     FifoThroughputLimit, FormatLevel, HANDOVERS_MAX, HandoverReported, KeptWidth, RaiseFormats,
     Reply, Respread, SetAttributesError, decode_entry, encode_entry,
 };
-use hikyaku_queue::{DeduplicationScope, Descriptor, PartitionId, QueueId, Remainder};
+use hikyaku_queue::{
+    DeduplicationScope, Descriptor, PartitionId, QueueId, QueueOptions, Remainder,
+};
 
 use crate::fixtures::{PARTITIONS, envelope};
 use crate::harness::{Cluster, create};
@@ -150,6 +152,35 @@ fn a_spread_waits_behind_too_many_handovers_but_the_scope_queue_does_not() {
 }
 
 #[test]
+fn a_switch_to_high_throughput_waits_for_the_end_of_a_limit() {
+    let mut cluster = with_queue(FormatLevel::LATEST, Attributes::default());
+    let rate = |value: &str| {
+        let mut attributes = scope(DeduplicationScope::MessageGroup);
+        attributes
+            .tagged
+            .set(QueueOptions::RATE, Some(value.into()));
+        attributes
+    };
+    cluster.set(1, QUEUE, rate("5/1"));
+    assert_eq!(shape(&cluster), (1, 0));
+    cluster.set(1, QUEUE, rate(""));
+    assert!(shape(&cluster).0 > 1);
+    assert!(!descriptor(&cluster).is_widening_due());
+}
+
+#[test]
+fn the_scope_queue_removes_the_spread_even_if_the_request_repeats_it() {
+    let mut cluster = with_queue(FormatLevel::LATEST, spread(3));
+    let repeated = Attributes {
+        spread_width: Some(3),
+        ..scope(DeduplicationScope::Queue)
+    };
+    cluster.set(1, QUEUE, repeated);
+    assert_eq!(shape(&cluster), (1, 1));
+    assert_eq!(cluster.record(QUEUE).settings.spread_width, 0);
+}
+
+#[test]
 fn rolled_back_metadata_takes_the_generations_of_a_partition() {
     for attributes in [Attributes::default(), spread(2)] {
         let mut lost = with_queue(FormatLevel::LATEST, attributes.clone());
@@ -169,7 +200,11 @@ fn rolled_back_metadata_takes_the_generations_of_a_partition() {
         };
         // A partition that only the lost descriptor had becomes a guest.
         adopted.draining.append(&mut adopted.guests);
-        assert_eq!(adopted, *held);
+        let mut expected = held.clone();
+        // A guest may get messages of any group.
+        expected.allow_split_groups();
+        adopted.allow_split_groups();
+        assert_eq!(adopted, expected);
     }
 }
 

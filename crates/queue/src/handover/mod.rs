@@ -22,6 +22,11 @@ const GENERATION: ExtensionTag = ExtensionTag::new(Feature::FifoHandover, 1);
 /// The [`FormerSpread`]s, oldest first.
 const FORMER_SPREADS: ExtensionTag = ExtensionTag::new(Feature::FifoHandover, 2);
 
+/// Marks a queue that was switched to high throughput while it had to keep its width.
+pub(crate) const WIDENING_DUE: ExtensionTag = ExtensionTag::new(Feature::FifoHandover, 3);
+
+const TAGS: [ExtensionTag; 3] = [GENERATION, FORMER_SPREADS, WIDENING_DUE];
+
 const VERSION: u8 = 1;
 
 /// What a FIFO queue keeps for good once it has changed its spread.
@@ -68,6 +73,17 @@ impl Descriptor {
     /// Whether it has a former generation.
     pub fn is_handing_over(&self) -> bool {
         self.extensions.get(FORMER_SPREADS).is_some()
+    }
+
+    /// Whether it widens as soon as it can.
+    pub fn is_widening_due(&self) -> bool {
+        self.extensions.get(WIDENING_DUE).is_some()
+    }
+
+    /// See [`Self::is_widening_due`].
+    pub fn set_widening_due(&mut self, is_due: bool) {
+        self.extensions
+            .set(WIDENING_DUE, is_due.then(|| b"1".to_vec()));
     }
 
     /// The partition that names the outboxes for a message group, and that keeps the group's dead letters. It never changes.
@@ -164,8 +180,12 @@ impl Descriptor {
 impl Extensions {
     /// Removes the generations, which mean nothing to a queue that is created from this one.
     pub fn remove_generations(&mut self) {
-        self.set(GENERATION, None);
-        self.set(FORMER_SPREADS, None);
+        TAGS.into_iter().for_each(|tag| self.set(tag, None));
+    }
+
+    /// The fields that are not of this module.
+    pub(crate) fn besides_generations(&self) -> impl Iterator<Item = (ExtensionTag, &[u8])> {
+        self.iter().filter(|(tag, _)| !TAGS.contains(tag))
     }
 }
 

@@ -31,11 +31,13 @@ pub enum HandoverQuery {
 pub struct Remainders {
     /// The current generation, as the partition knows it.
     pub generation: u64,
+    /// All message groups of the slice. Both the query and a new remainder take time in proportion to them.
+    pub groups: u64,
     /// By former generation. Nothing remains of those that are missing.
     pub formers: BTreeMap<u64, Remainder>,
 }
 
-fields! { Remainders { generation, formers } }
+fields! { Remainders { generation, groups, formers } }
 
 variants!(HandoverQuery {
     1 => Ids(messages),

@@ -34,6 +34,8 @@ pub struct Forwarded {
 /// What a queue learns of a forwarded message besides its body. Times are wall-clock times, in ms since the epoch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Past {
+    /// That of the queue when the message left for it. A later purge drops the message.
+    pub purge_epoch: u64,
     /// The time of its send. In an outbox, `None` stands for the time that is stored with the body.
     pub sent_at_ms: Option<u64>,
     /// The rest.
@@ -78,6 +80,11 @@ impl Outboxes {
         self.forwarded.insert(self.last_number, message);
     }
 
+    /// How many forwarded messages wait for a queue.
+    pub(crate) fn forwarded_to(&self, queue: QueueId) -> u64 {
+        self.waiting_and_failed(queue, FORWARDED).0.messages
+    }
+
     /// The group and the generation of each dead letter of a queue that waits here.
     pub(crate) fn dead_letters_from(&self, queue: QueueId) -> impl Iterator<Item = (&str, u64)> {
         self.forwarded.iter().filter_map(move |(_, message)| {
@@ -88,4 +95,4 @@ impl Outboxes {
 }
 
 fields! { Forwarded { message_group, origin, redriven, past } }
-fields! { Past { sent_at_ms, state } }
+fields! { Past { purge_epoch, sent_at_ms, state } }

@@ -17,6 +17,9 @@ use crate::slice::deduplication::GroupedId;
 use crate::slice::fifo::Fifo;
 use crate::slice::fifo::generations::Arrived;
 
+/// More than a relay delivers between two trims, so that only a stall pauses a move task.
+const REDRIVE_BACKLOG_MAX: u64 = 4_000;
+
 impl Partition {
     /// The response to a query at `now`; `None` until the slice has the descriptor that the command names.
     pub fn query_handover(
@@ -56,6 +59,7 @@ impl Partition {
                 let leaving = self.outboxes.dead_letters_from(queue);
                 Reply::Remainders(Remainders {
                     generation: slice.descriptor.generation_number(),
+                    groups: fifo.group_count() as u64,
                     formers: fifo.remainders(&slice.descriptor, leaving, *salt),
                 })
             }
@@ -78,6 +82,17 @@ impl Partition {
         descriptor
             .is_stale_route(command.descriptor_version)
             .then_some(descriptor)
+    }
+
+    /// Whether so many redriven messages of a dead-letter queue wait in outboxes that its move task should pause.
+    pub fn is_redrive_backlogged(&self, queue: QueueId) -> bool {
+        let order = self
+            .descriptor(queue)
+            .and_then(|descriptor| descriptor.move_order.as_ref());
+        let mut targets = order
+            .into_iter()
+            .flat_map(|order| order.destination.iter().chain(order.sources.values()));
+        targets.any(|target| self.outboxes.forwarded_to(*target) >= REDRIVE_BACKLOG_MAX)
     }
 
     /// What this partition has taken of an outbox of `source`.
@@ -153,6 +168,7 @@ impl Partition {
             origin: None,
             redriven: None,
             past: Past {
+                purge_epoch: transfer.purge_epoch,
                 sent_at_ms: None,
                 state: MessageState::default(),
             },

@@ -392,10 +392,12 @@ impl Partition {
                 slice.advance_to(now);
                 let is_purged = descriptor.purge_epoch > slice.descriptor.purge_epoch;
                 let before = &slice.descriptor;
-                if is_purged
-                    || (&before.extensions, &before.paused)
-                        != (&descriptor.extensions, &descriptor.paused)
-                {
+                // Requests would wait behind each report of a handover, so the metadata leader paces those.
+                let has_other_options = !before
+                    .extensions
+                    .besides_generations()
+                    .eq(descriptor.extensions.besides_generations());
+                if is_purged || has_other_options || before.paused != descriptor.paused {
                     regrouped.push(queue);
                 }
                 slice.put_descriptor(descriptor, now, outage);

@@ -148,8 +148,7 @@ impl Partition {
         };
         let fifo = |kind| matches!(kind, QueueKind::Fifo { .. });
         let fits = fifo(descriptor.kind) == fifo(slice.descriptor.kind);
-        let is_forwarded = descriptor.generation_number() > 0;
-        match fits && (is_forwarded || descriptor.accepts_transfers(self.id)) {
+        match fits && descriptor.accepts_transfers(self.id) {
             true => Ok(target),
             false => Err(no_destination),
         }

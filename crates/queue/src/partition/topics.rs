@@ -225,7 +225,9 @@ impl Partition {
             }
             let name = PackedName::new(index, ordinal);
             if let Some(past) = deliver.pasts.get(number).filter(|_| is_fifo) {
-                slice.accept_forwarded(name, (message, past), moment, log);
+                if past.purge_epoch >= slice.descriptor.purge_epoch {
+                    slice.accept_forwarded(name, (message, past), moment, log);
+                }
             } else if !deduplicates || deduplicate_standard(slice, name, message, now).is_none() {
                 slice.send(name, message, moment, level);
             }

@@ -153,6 +153,40 @@ fn sequence_numbers_rise_beyond_64_bits() {
 }
 
 #[test]
+fn a_purge_drops_the_messages_that_were_forwarded_before_it() {
+    let mut queue = on(&[HERE], FormatLevel::LATEST);
+    queue.put(0, |descriptor| descriptor.purge_epoch = 1);
+    let past = |purge_epoch| Past {
+        purge_epoch,
+        sent_at_ms: None,
+        state: MessageState::default(),
+    };
+    let deliver = Deliver {
+        source: THERE,
+        messages: vec![(1, grouped("g", "before")), (2, grouped("g", "after"))],
+        capacity: None,
+        after: None,
+        split: None,
+        pasts: [(1, past(0)), (2, past(1))].into(),
+    };
+    queue.apply(0, Operation::Deliver(deliver));
+    let received = queue.receive(0, 10);
+    assert_eq!(
+        Vec::from_iter(received.iter().map(|message| message.name.ordinal)),
+        [1]
+    );
+}
+
+#[test]
+fn a_handover_does_not_delay_the_next_descriptor() {
+    let mut queue = on(&[HERE], FormatLevel::LATEST);
+    move_to(&mut queue, &[HERE, THERE]);
+    assert_eq!(queue.effects.regrouped, []);
+    store_remainder(&mut queue, Remainder::NOTHING);
+    assert_eq!(queue.effects.regrouped, []);
+}
+
+#[test]
 fn the_encodings_are_pinned() {
     let mut queue = on(&[HERE], FormatLevel::LATEST);
     move_to(&mut queue, &[HERE, THERE]);
@@ -162,6 +196,7 @@ fn the_encodings_are_pinned() {
         [&[1, 1, 2, 1, 3, 2, 3, 4][..], &[1, 1, 0, 1, 3, 1, 0, 1]]
     );
     let past = Past {
+        purge_epoch: 2,
         sent_at_ms: Some(5),
         state: MessageState::default(),
     };
@@ -184,7 +219,9 @@ fn the_encodings_are_pinned() {
     for (operation, stored) in [
         (
             Operation::Deliver(deliver),
-            &[34, 4, 0, 0, 0, 1, 3, 9, 1, 10, 1, 5, 1, 0, 0, 0, 0, 0, 0, 0][..],
+            &[
+                34, 4, 0, 0, 0, 1, 3, 9, 1, 10, 2, 1, 5, 1, 0, 0, 0, 0, 0, 0, 0,
+            ][..],
         ),
         (Operation::QueryHandover(ids), &[33, 1, 1, 1, b'g', 1, b'i']),
         (

@@ -88,6 +88,16 @@ impl LeaderTask {
                     None => self.enqueue(call),
                 }
             }
+            Operation::MoveBack { ref mut max, .. } => {
+                let queue = call.command.queue;
+                if self
+                    .group
+                    .with_machine(|machine| machine.0.is_redrive_backlogged(queue))
+                {
+                    *max = 0;
+                }
+                self.enqueue(call);
+            }
             Operation::ReadReplays => self.admit_read_replays(call),
             Operation::Turn(TurnCommand::Ask) => self.admit_ask(call),
             Operation::Turn(TurnCommand::Read) => self.admit_read_turn(call),
@@ -274,6 +284,7 @@ impl LeaderTask {
         if !self.raft.has_room() || self.group.refuses_messages() {
             Some(Shortage::Disk)
         } else if self.is_out_of_memory_for(call.command.queue)
+            && !only_moves(call)
             && !self.feeds_short_queue(call)
             && !self.fires_without_backlog(call)
         {
@@ -427,4 +438,10 @@ impl LeaderTask {
             _ => self.answer_without_messages(call, now_ms),
         }
     }
+}
+
+/// Whether a call brings only forwarded messages. Like a move within a partition, it must not wait for memory: the outbox
+/// needs more of it than the queue does.
+fn only_moves(call: &Call) -> bool {
+    matches!(&call.command.operation, Operation::Deliver(deliver) if deliver.pasts.len() == deliver.messages.len())
 }

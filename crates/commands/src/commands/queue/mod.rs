@@ -270,7 +270,7 @@ async fn show_one(args: &TenantArgs, queue: &str, groups: Option<u8>) -> anyhow:
         table.row(["paused group", group.as_str()]);
     }
     if let Some(partitions) = stats.partitions {
-        table.row(["partitions", &*partitions.to_string()]);
+        table.row(["partitions in use", &*partitions.to_string()]);
     }
     for handover in stats.handovers.iter().flatten() {
         let Handover {

@@ -2,7 +2,7 @@
 
 use crate::coded::{fields, variants};
 use crate::placement::spread::first_width;
-use crate::record::attributes::{AttributeError, Attributes};
+use crate::record::attributes::{AttributeError, AttributeName, Attributes};
 use crate::record::flow_control;
 use crate::record::kept_width::KeptWidth;
 use crate::record::queue::{FifoThroughputLimit, QueueRecord, Settings};
@@ -52,6 +52,7 @@ pub(super) fn set(
         record.options().history_seconds,
         record.history_start_ms(now_ms),
     );
+    let width_before = record.settings.spread_width;
     let placement_before = group_placement(&record.settings);
     attributes.apply(&mut record.settings, &mut record.descriptor);
     let (options, fifo) = (record.options(), record.is_fifo());
@@ -63,14 +64,22 @@ pub(super) fn set(
     };
     flow_control::check(&options, fifo, fixed_width)?;
     if state.has_changeable_groups(&record) {
-        check_group_width(attributes, &record, state)?;
+        if attributes.spread_width != Some(width_before) {
+            check_group_width(attributes, &record, state)?;
+        }
         let placement = group_placement(&record.settings);
         if placement
             .iter()
             .zip(placement_before)
             .any(|(now, before)| *now && !before)
         {
-            state.widen_to_nodes(&mut record);
+            record.descriptor.set_widening_due(true);
+        }
+        // A tag must not differ from its option, so a spread that a tag has set stays without effect.
+        if record.settings.deduplication_scope == DeduplicationScope::Queue
+            && !record.tags.contains_key(&AttributeName::Spread.to_string())
+        {
+            record.settings.spread_width = 0;
         }
     } else if let Some(asked) = attributes.spread_width.filter(|_| !fifo) {
         let width = first_width(record.descriptor.kind, asked);

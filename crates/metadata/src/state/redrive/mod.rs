@@ -9,7 +9,7 @@
 //! and housekeeping update them. Until then a source sends its dead letters to the old queue, or
 //! keeps them.
 //!
-//! Dead letters never move between partitions. So a dead-letter queue is in every partition of its
+//! A dead letter leaves its queue in an entry of its own partition. So a dead-letter queue is in every partition of its
 //! sources: where it has no sends of its own it is a guest. It stays there when the source is
 //! deleted.
 
@@ -54,9 +54,7 @@ impl ClusterState {
     pub(crate) fn update_descriptor(&self, record: &mut QueueRecord) {
         record.descriptor.redrive = self.redrive(record);
         record.descriptor.kind = self.kind(record);
-        if let Some(width) = self.due_width(record) {
-            self.resize_groups(&mut record.descriptor, width);
-        }
+        self.update_width(record);
         let is_held = self.has_closed_fifo_target(record);
         record.descriptor.set_held_source(is_held);
         let is_exact = self.has_exact_limits(record);

@@ -69,6 +69,9 @@ impl Queue {
     }
 
     pub(super) fn take_forwarded(&mut self, now: u64, name: Name, sent: &SendMessage, past: &Past) {
+        if past.purge_epoch < self.descriptor.purge_epoch {
+            return;
+        }
         let log = |at_ms: u64| at_ms.saturating_add_signed(-self.day_offset_ms);
         let state = &past.state;
         let group = sent.message_group.clone().unwrap_or_default();

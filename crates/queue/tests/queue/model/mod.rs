@@ -182,6 +182,9 @@ pub struct Queue {
     level: FormatLevel,
 }
 
+/// The queue, source and address of split batches.
+type SplitLane = (QueueId, PartitionId, PartitionId);
+
 #[derive(Debug)]
 pub struct Model {
     partition: PartitionId,
@@ -203,8 +206,8 @@ pub struct Model {
     arriving: Vec<Arriving>,
     /// The last item number of each delivery, by queue and source partition.
     taken: Vec<((QueueId, PartitionId), u64)>,
-    /// For split batches: the queue, source and address, the floor, and the numbers of the items.
-    split: Vec<((QueueId, PartitionId, PartitionId), u64, Vec<u64>)>,
+    /// For split batches: the floor, and the numbers of the items.
+    split: Vec<(SplitLane, u64, Vec<u64>)>,
     /// Queues at which messages arrived with the last entry.
     pub arrived: Vec<QueueId>,
     /// The level of the next entry.

@@ -83,8 +83,7 @@ impl Model {
         let queue = queue.ok_or(Reply::TargetNeeded { target })?;
         let descriptor = &queue.descriptor;
         let mut takes = descriptor.spread.iter().chain(&descriptor.guests);
-        let here = descriptor.generation().is_some()
-            || takes.any(|partition| *partition == self.partition);
+        let here = takes.any(|partition| *partition == self.partition);
         let from = self.queue(id).expect("the command has met its queue");
         match here && from.is_fifo() == queue.is_fifo() {
             true => Ok(()),
