@@ -105,7 +105,7 @@ impl Interceptor for DyingMeanwhile<'_> {
                 self.node.call("ReceiveMessage", receive.clone()).await?;
                 let in_outboxes = wire::ReadSnapshotRequest {
                     only_with_outboxes: true,
-                    ..request.clone()
+                    ..request
                 };
                 let is_trimmed = client
                     .read_snapshot(in_outboxes)

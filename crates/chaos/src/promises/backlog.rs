@@ -8,12 +8,16 @@ use hikyaku_client::SqsConnector;
 use super::context::{Context, PERIOD, Queue, retry};
 use super::inventory::Inventory;
 use crate::client::{Connection, Incoming};
+use crate::spread_changes::fifo_change;
 
 /// Messages are deleted above this backlog, and sent below twice as much.
 const SIZE: usize = 40;
 
 /// A receipt handle is certainly the latest for so long: the visibility timeout is 30 s.
 const HANDLE_LIFE: Duration = Duration::from_secs(20);
+
+/// Between two changes of the FIFO queue's spread. Its backlog lasts longer, so most backups meet a handover.
+const SPREAD_INTERVAL: Duration = Duration::from_secs(8);
 
 pub struct Backlog {
     tenant: usize,
@@ -78,7 +82,27 @@ impl Backlog {
                 self.consume(context, &mut queue).await.ok();
             }
         };
-        context.repeat(4 * PERIOD, step).await;
+        tokio::join!(
+            context.repeat(4 * PERIOD, step),
+            self.change_spread(context)
+        );
+    }
+
+    async fn change_spread(&self, context: &Context<'_>) {
+        if !self.url.ends_with(".fifo") {
+            return;
+        }
+        let mut connection = Connection::signed(self.connector.client());
+        let mut number = 0;
+        let step = async || {
+            // A failure does not matter, and earlier releases reject the change.
+            connection
+                .set_attributes(&self.url, &fifo_change(number))
+                .await
+                .ok();
+            number += 1;
+        };
+        context.repeat(SPREAD_INTERVAL, step).await;
     }
 
     async fn send(&self, connection: &mut Connection) -> anyhow::Result<()> {

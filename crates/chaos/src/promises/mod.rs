@@ -6,6 +6,7 @@
 mod backlog;
 mod backups;
 mod context;
+mod dead_letters;
 pub mod encryption;
 mod events;
 mod flow_control;

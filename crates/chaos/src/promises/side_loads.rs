@@ -8,6 +8,7 @@ use tokio::time::{Instant, sleep};
 use super::backlog::Backlog;
 use super::backups::{Backups, create_backlogs};
 use super::context::{Context, PERIOD, Queue};
+use super::dead_letters::DeadLetters;
 use super::flow_control::Limit;
 use super::inbox::{self, Inbox};
 use super::webhooks::Webhook;
@@ -26,6 +27,7 @@ pub struct SideLoads {
     cap: Queue,
     rate: Queue,
     webhook: Webhook,
+    dead_letters: DeadLetters,
     backlogs: Vec<Backlog>,
     access: Access,
     tolerance: Duration,
@@ -46,11 +48,12 @@ impl SideLoads {
             tolerance,
         };
         let inbox = inbox::create(&context).await?;
-        let (priorities, cap, rate, webhook, backlogs, ..) = tokio::try_join!(
+        let (priorities, cap, rate, webhook, dead_letters, backlogs, ..) = tokio::try_join!(
             priorities::create(&context),
             Limit::Cap.create(&context),
             Limit::Rate.create(&context),
             Webhook::create(&context),
+            DeadLetters::create(&context),
             create_backlogs(tenants),
             events::create(&context),
         )?;
@@ -60,6 +63,7 @@ impl SideLoads {
             cap,
             rate,
             webhook,
+            dead_letters,
             backlogs,
             access: context.access,
             tolerance,
@@ -109,16 +113,22 @@ impl SideLoads {
                 priorities::run(context, self.priorities),
                 Limit::Cap.run(context, self.cap),
                 Limit::Rate.run(context, self.rate),
+                self.dead_letters.run(context),
                 timers::send(context, producer, &inbox.delays),
                 schedules::send(context, &inbox.ticks),
                 events::send(context, &inbox.events),
                 self.webhook.send(context, &inbox.webhooks),
             ))
         });
-        let ((mut findings, log), (stopped_at, drained, backups, priority, cap, rate, ..)) =
-            tokio::try_join!(main, side)?;
+        let (
+            (mut findings, log),
+            (stopped_at, drained, backups, priority, cap, rate, dead_letter, ..),
+        ) = tokio::try_join!(main, side)?;
         let arrivals = inbox.finish(drained.is_ok());
-        for tally in [priority, cap, rate].into_iter().chain(arrivals) {
+        for tally in [priority, cap, rate, dead_letter]
+            .into_iter()
+            .chain(arrivals)
+        {
             let stall = tally.stall(session.epoch..stopped_at);
             findings.doubts.extend(stall);
             tally.add_to(&mut findings);
