@@ -11,6 +11,7 @@ use super::port::{self, Client, Interceptor};
 
 const QUEUE: &str = "orders.fifo";
 const DEAD: &str = "dead.fifo";
+const PARKED: &str = "parked.fifo";
 const GROUPS: usize = 20;
 const PARTITIONS: u32 = 4;
 
@@ -83,6 +84,8 @@ async fn a_backup_during_handovers_keeps_the_order_of_each_group() -> anyhow::Re
 /// An admin port behind which all messages become dead letters, just after one partition was copied.
 struct DyingMeanwhile<'a> {
     node: &'a Node,
+    /// The messages pass through these queues, and stay in the last.
+    chain: &'a [&'a str],
     /// `None` once they have died.
     before_partition: Option<u32>,
 }
@@ -99,10 +102,12 @@ impl Interceptor for DyingMeanwhile<'_> {
                 .take_if(|due| Some(*due) == request.partition)
                 .is_some()
         {
-            let receive =
-                json!({ "QueueUrl": QUEUE, "MaxNumberOfMessages": 10, "VisibilityTimeout": 0 });
+            let (last, sources) = self.chain.split_last().context("a chain")?;
             WAIT.until("all messages are dead letters", async || {
-                self.node.call("ReceiveMessage", receive.clone()).await?;
+                for queue in sources {
+                    let receive = json!({ "QueueUrl": queue, "MaxNumberOfMessages": 10, "VisibilityTimeout": 0 });
+                    self.node.call("ReceiveMessage", receive).await?;
+                }
                 let in_outboxes = wire::ReadSnapshotRequest {
                     only_with_outboxes: true,
                     ..request
@@ -113,7 +118,7 @@ impl Interceptor for DyingMeanwhile<'_> {
                     .into_inner()
                     .data
                     .is_empty();
-                Ok(is_trimmed && self.node.count(DEAD).await? == GROUPS as u64)
+                Ok(is_trimmed && self.node.count(last).await? == GROUPS as u64)
             })
             .await?;
         }
@@ -121,13 +126,26 @@ impl Interceptor for DyingMeanwhile<'_> {
     }
 }
 
+fn dead_letters_to(queue: &str) -> String {
+    let arn = hikyaku_cluster_tests::requests::queue_arn(queue);
+    json!({ "deadLetterTargetArn": arn, "maxReceiveCount": 1 }).to_string()
+}
+
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_letter_that_moves_to_a_copied_partition_is_in_the_backup() -> anyhow::Result<()> {
+    check_backup_of_dying_messages(&[QUEUE, DEAD]).await
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_forwarded_dead_letter_that_moves_on_is_in_the_backup() -> anyhow::Result<()> {
+    check_backup_of_dying_messages(&[QUEUE, DEAD, PARKED]).await
+}
+
+async fn check_backup_of_dying_messages(chain: &[&str]) -> anyhow::Result<()> {
     let node = Node::start(2).await?;
     node.run(&format!("queue create {DEAD}")).await?;
-    let policy = json!({ "deadLetterTargetArn": hikyaku_cluster_tests::requests::queue_arn(DEAD), "maxReceiveCount": 1 });
     let attributes = json!({
-        "FifoQueue": "true", "DeduplicationScope": "messageGroup", "Hikyaku.Spread": "2", "RedrivePolicy": policy.to_string(),
+        "FifoQueue": "true", "DeduplicationScope": "messageGroup", "Hikyaku.Spread": "2", "RedrivePolicy": dead_letters_to(DEAD),
     });
     node.call(
         "CreateQueue",
@@ -136,15 +154,24 @@ async fn a_dead_letter_that_moves_to_a_copied_partition_is_in_the_backup() -> an
     .await?;
     node.run(&format!("queue set {QUEUE} Hikyaku.Spread=1"))
         .await?;
+    node.run(&format!("queue create {PARKED}")).await?;
+    let attributes = json!({ "RedrivePolicy": dead_letters_to(PARKED) });
+    node.call(
+        "SetQueueAttributes",
+        json!({ "QueueUrl": DEAD, "Attributes": attributes }),
+    )
+    .await?;
     send_round(&node, "a").await?;
     let dying = DyingMeanwhile {
         node: &node,
+        chain,
         before_partition: Some(1),
     };
     port::create(&node, &port::open(&node.location(), true)?, dying).await?;
 
     let restored = Node::start(2).await?;
     restored.backup("restore", &node.location()).await?;
-    assert_eq!(drain(&restored, DEAD).await?, vec!["a"; GROUPS]);
+    let last = chain.last().context("a chain")?;
+    assert_eq!(drain(&restored, last).await?, vec!["a"; GROUPS]);
     Ok(())
 }

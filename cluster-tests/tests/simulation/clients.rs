@@ -17,7 +17,7 @@ use turmoil::Sim;
 
 use super::options::workload;
 use super::queue_owners::{self, DeadLetterOwner};
-use super::queues::{Dialer, Kind, create_queue, full_name};
+use super::queues::{Dialer, Kind, Spread, create_queue, full_name};
 use super::topics;
 
 /// The clients' name in the simulated network.
@@ -37,15 +37,6 @@ const REPEATED_AFTER_BATCHES: usize = 8;
 
 /// Of simulated time, after the last fault.
 const DRAIN_DEADLINE: Duration = Duration::from_secs(60);
-
-/// On which partitions a queue is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Spread {
-    /// Its owner leaves them to the cluster.
-    OfItsKind,
-    /// Its owner changes them while producers work.
-    Changing,
-}
 
 /// What becomes of messages that were received too often.
 #[derive(Debug, Clone, Copy)]

@@ -21,14 +21,14 @@ use rand::{RngExt, SeedableRng};
 use turmoil::Sim;
 
 use super::backlog;
-use super::clients::{self, CLIENTS, DeadLetters, Spread};
+use super::clients::{self, CLIENTS, DeadLetters};
 use super::faults::{Fault, FaultPlan, Faults, Frequency};
 use super::machine::Machine;
 use super::options::client::Client;
 use super::options::workload;
 use super::place::{LONGEST_RUN, Place};
 use super::ports::{MachineClocks, Slept};
-use super::queues::{Dialer, Kind};
+use super::queues::{Dialer, Kind, Spread};
 use super::rare_paths;
 use super::replicas;
 use super::router_polls::RouterPolls;

@@ -26,9 +26,9 @@ use hyper_util::rt::TokioIo;
 use tokio::time::sleep;
 use turmoil::net::TcpListener;
 
-use super::clients::{self, Spread, Work};
+use super::clients::{self, Work};
 use super::faults::{Fault, FaultPlan, Faults, Frequency};
-use super::queues::{Kind, PORT, VISIBILITY_TIMEOUT};
+use super::queues::{Kind, PORT, Spread, VISIBILITY_TIMEOUT};
 use super::runner::Outcome;
 
 mod actions;

@@ -63,10 +63,10 @@ mod topics;
 mod variation;
 
 use clients::DeadLetters;
-use clients::Spread::{Changing, OfItsKind};
 use fake_server::Mistake;
 use queue_owners::DeadLetterOwner::{self, Ends, Moves};
 use queues::Kind::{Fifo, FifoByMessageGroup, Standard};
+use queues::Spread::{Changing, OfItsKind};
 use runner::{Case, Expected};
 use scenarios::{
     bootstrap, clocks, connectivity, empty_catalogue, empty_receives, encryption, flow_control,

@@ -98,3 +98,12 @@ pub async fn create_queue(
         }
     }
 }
+
+/// On which partitions a queue is.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Spread {
+    /// Its owner leaves them to the cluster.
+    OfItsKind,
+    /// Its owner changes them while producers work.
+    Changing,
+}

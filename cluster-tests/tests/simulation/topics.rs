@@ -10,9 +10,8 @@ use hikyaku_chaos::recorder::{Recorder, Target};
 use hikyaku_chaos::workload::{Consumption, Dial};
 use hikyaku_cluster_tests::workload::{Client, Production, Progress};
 
-use super::clients::Spread;
 use super::queue_owners;
-use super::queues::{Dialer, Kind, create_queue, full_name};
+use super::queues::{Dialer, Kind, Spread, create_queue, full_name};
 use super::retry::{Retry, retry};
 
 /// Of each topic in a random run: with this pause between batches, they last as long as the faults.

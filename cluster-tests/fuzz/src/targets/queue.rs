@@ -157,7 +157,7 @@ fn assert_sound(partition: &Partition) -> Vec<u8> {
 const NOW: u64 = 1_700_000_100_000;
 
 const PARTITION: PartitionId = PartitionId(3);
-pub(super) const STANDARD: QueueId = QueueId(7);
+const STANDARD: QueueId = QueueId(7);
 const FIFO: QueueId = QueueId(8);
 const TOPIC: QueueId = QueueId(10);
 const FIFO_TOPIC: QueueId = QueueId(11);
@@ -183,7 +183,7 @@ fn go_on(partition: &mut Partition) {
     }
 }
 
-pub(super) fn descriptor(id: QueueId, kind: QueueKind) -> Descriptor {
+fn descriptor(id: QueueId, kind: QueueKind) -> Descriptor {
     Descriptor {
         id,
         version: 1,
@@ -215,7 +215,7 @@ fn message(number: u8, message_group: Option<&str>) -> SendMessage {
     }
 }
 
-pub(super) fn command(request: u128, queue: QueueId, operation: Operation) -> Command {
+fn command(request: u128, queue: QueueId, operation: Operation) -> Command {
     Command {
         request_id: RequestId(request),
         not_after: NOW + 20_000,
@@ -344,7 +344,7 @@ fn with_topics() -> Partition {
 }
 
 /// The same with queues that have state of every option, and a running replay.
-pub(super) fn with_options() -> Partition {
+fn with_options() -> Partition {
     let mut partition = with_topics();
     let kinds = [(QueueKind::Standard, STANDARD), (by_group(), FIFO)];
     let mut commands = Vec::new();
@@ -512,7 +512,7 @@ fn operations() -> Vec<Vec<Command>> {
     ];
     entries.extend(topic_commands().into_iter().map(|it| vec![it]));
     entries.extend(option_commands().into_iter().map(|it| vec![it]));
-    entries.push(queue_turns::commands());
+    entries.push(turn_commands());
     entries.push(handover_commands());
     let [limited, undo] = queue_options::undone_receive(RequestId(38));
     entries.push(vec![
@@ -526,6 +526,19 @@ fn operations() -> Vec<Vec<Command>> {
     });
     entries.push(numbered.collect());
     entries
+}
+
+fn turn_commands() -> Vec<Command> {
+    let queue = Descriptor {
+        version: 9,
+        ..descriptor(STANDARD, QueueKind::Standard)
+    };
+    let operations = queue_turns::operations(queue, with_options().applied().index + 1);
+    let commands = (900..).zip(operations).map(|(request, operation)| Command {
+        descriptor_version: 9,
+        ..command(request, STANDARD, operation)
+    });
+    commands.collect()
 }
 
 fn handover_commands() -> Vec<Command> {

@@ -1,17 +1,12 @@
 //! Seeds for the queue machine: the delivery turns of a queue with limits.
 
-use hikyaku_queue::{
-    Command, Descriptor, LimitUsage, Operation, PartitionId, QueueKind, QueueOptions, TurnCommand,
-};
+use hikyaku_queue::{Descriptor, LimitUsage, Operation, PartitionId, QueueOptions, TurnCommand};
 
-use super::queue::{STANDARD, command, descriptor, with_options};
-
-/// Limits a queue on two partitions, and passes its delivery turn.
-pub fn commands() -> Vec<Command> {
+/// Limits a queue on two partitions, and passes its delivery turn. The operations are for the entry at `index`.
+pub fn operations(queue: Descriptor, index: u64) -> Vec<Operation> {
     let mut limited = Descriptor {
-        version: 9,
         guests: vec![PartitionId(7)],
-        ..descriptor(STANDARD, QueueKind::Standard)
+        ..queue
     };
     limited
         .extensions
@@ -24,7 +19,7 @@ pub fn commands() -> Vec<Command> {
         group_slots: groups.clone(),
         group_missing_ticks: groups,
     };
-    let fence = (with_options().applied().index + 1) << 16;
+    let fence = index << 16;
     let turns = [
         TurnCommand::Grant {
             fence,
@@ -38,14 +33,8 @@ pub fn commands() -> Vec<Command> {
             after: Some("f".into()),
         },
     ];
-    let operations = [Operation::PutDescriptor(limited)]
+    [Operation::PutDescriptor(limited)]
         .into_iter()
-        .chain(turns.map(Operation::Turn));
-    (900..)
-        .zip(operations)
-        .map(|(request, operation)| Command {
-            descriptor_version: 9,
-            ..command(request, STANDARD, operation)
-        })
+        .chain(turns.map(Operation::Turn))
         .collect()
 }

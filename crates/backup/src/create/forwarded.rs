@@ -1,7 +1,7 @@
 //! Keeps the messages that move between partitions after a FIFO queue has changed its spread.
 //!
 //! Such a queue forwards its dead letters and its redriven messages through outboxes, so they move in both directions. One
-//! can leave a partition that is not copied yet for one that is. The backup therefore reads their queues again at the end,
+//! can leave a partition that is not copied yet for one that is. The backup therefore reads the FIFO queues of its tenant again at the end,
 //! and adds what has arrived. A message that moved during the backup can then be in both of its queues.
 
 use std::collections::BTreeSet;
@@ -20,8 +20,11 @@ use crate::manifest::SectionKind;
 const PAUSE: Duration = Duration::from_millis(500);
 const PAUSES_MAX: usize = 30;
 
-/// How often the queues are read again during a redrive, in which a message can move three times: out, back and out again.
-const ROUNDS_DURING_REDRIVES: usize = 4;
+/// How often the queues are read again. A message is missed only if it is forwarded again during every round.
+const ROUNDS: usize = 2;
+
+/// The same if messages can be forwarded several times without an operator: out, back and out again, or along a chain of queues.
+const ROUNDS_FOR_REPEATED_MOVES: usize = 4;
 
 impl<C: Cluster> Run<'_, '_, '_, C> {
     /// Waits until the copied outboxes of changed FIFO queues are delivered, and raises their marks.
@@ -62,7 +65,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
 
     /// Adds the messages that have been forwarded since their partitions were copied. Returns the catalogue after that.
     pub(super) async fn copy_forwarded(&mut self, mut last: Catalogue) -> Result<Catalogue> {
-        for round in 1..=ROUNDS_DURING_REDRIVES {
+        for round in 1..=ROUNDS_FOR_REPEATED_MOVES {
             let targets = targets(&last.records);
             if targets.is_empty() {
                 break;
@@ -76,11 +79,15 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
                 .flat_map(|record| record.descriptor.visited())
                 .collect();
             for partition in hosts {
-                self.copy_arrivals(partition, &targets).await?;
+                self.copy_arrivals(partition, &targets, &last.records)
+                    .await?;
             }
             last = catalogue::of_cluster(self.cluster, self.pace).await?;
             self.check_cluster(&last.cluster)?;
-            if round == 1 && !has_redrives(&self.catalogue.records, &last.records, &targets) {
+            if round == ROUNDS
+                && !has_chains(&last.records)
+                && !has_redrives(&self.catalogue.records, &last.records, &targets)
+            {
                 break;
             }
         }
@@ -159,6 +166,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         &mut self,
         partition: PartitionId,
         targets: &BTreeSet<QueueId>,
+        records: &Records,
     ) -> Result<()> {
         let Some(state) = self.state(partition.0, false).await? else {
             return Ok(());
@@ -167,9 +175,11 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             .copied_at
             .insert(partition, state.applied().index)
             .unwrap_or(0);
-        let all = targets
-            .iter()
-            .flat_map(|queue| messages::moved_since(&state, *queue, copied_at));
+        // A message may have moved on to a queue that is newer than the records.
+        let queues = state
+            .queues()
+            .filter(|queue| targets.contains(queue) || records.queues.get(queue).is_none());
+        let all = queues.flat_map(|queue| messages::moved_since(&state, queue, copied_at));
         let arrivals = Vec::from_iter(all);
         let names = arrivals.iter().map(|(_, message)| message.name).collect();
         let bodies = self.store_bodies(&state, names).await?;
@@ -196,18 +206,22 @@ fn id_of(record: &QueueRecord) -> QueueId {
     record.descriptor.id
 }
 
-/// The queues to which messages can be forwarded.
+/// The queues that a forwarded message can reach, also by later moves within a partition.
 fn targets(records: &Records) -> BTreeSet<QueueId> {
-    let with_dead_letter_queue = |record: &QueueRecord| {
-        let redrive = record.descriptor.redrive.as_ref();
-        redrive
-            .map(|redrive| redrive.target)
-            .into_iter()
-            .chain([id_of(record)])
-    };
-    changed_queues(records)
-        .flat_map(with_dead_letter_queue)
-        .collect()
+    let tenants = BTreeSet::from_iter(changed_queues(records).map(|record| record.tenant));
+    let queues = records.queues.values();
+    let reachable = queues.filter(|record| record.is_fifo() && tenants.contains(&record.tenant));
+    reachable.map(id_of).collect()
+}
+
+/// Whether a changed queue both gets dead letters and forwards its own.
+fn has_chains(records: &Records) -> bool {
+    let dead_letter_queue = |record: &QueueRecord| Some(record.descriptor.redrive.as_ref()?.target);
+    let dead_letter_queues =
+        BTreeSet::from_iter(records.queues.values().filter_map(dead_letter_queue));
+    changed_queues(records).any(|record| {
+        dead_letter_queue(record).is_some() && dead_letter_queues.contains(&id_of(record))
+    })
 }
 
 /// Whether a move task of one of these queues has run between two catalogues.

@@ -4,6 +4,7 @@ mod abandon;
 mod backlog;
 mod batch;
 mod lost;
+mod rendered;
 mod split;
 
 use std::pin::pin;
@@ -22,7 +23,6 @@ use super::admission::Quota;
 use super::shared::{Relays, WINDOW_BYTES};
 use crate::Delivery;
 use crate::topics::render::QUEUE_MESSAGE;
-use batch::Rendered;
 
 /// The most bytes in an ordinary batch; a single item always fits.
 const BATCH_BYTES_MAX: usize = 512 << 10;

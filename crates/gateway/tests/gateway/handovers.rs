@@ -343,6 +343,27 @@ async fn dead_letters_keep_their_order_and_their_past_and_return_to_a_single_hol
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_redrive_out_of_a_changing_queue_keeps_each_group_in_order_and_in_one_partition() {
+    let owner = Owner::with_queue(json!({})).await;
+    let policy = json!({ "deadLetterTargetArn": arn_of(ALICE, QUEUE), "maxReceiveCount": 1 });
+    owner
+        .create(
+            "source.fifo",
+            json!({ "RedrivePolicy": policy.to_string() }),
+        )
+        .await;
+    owner.send_round("a").await;
+    owner.hold_all(QUEUE, 20).await;
+    owner.widen().await;
+    owner.send_round("b").await;
+    let redrive =
+        json!({ "SourceArn": arn_of(ALICE, QUEUE), "DestinationArn": arn_of(ALICE, DEAD) });
+    owner.call("StartMessageMoveTask", redrive).await;
+    sleep(Duration::from_secs(60)).await;
+    assert_groups(&owner.drain(DEAD).await, &["a", "b"]);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_delayed_message_joins_its_group_in_the_new_partition() {
     let owner = Owner::with_queue(json!({ "Hikyaku.MaximumDelaySeconds": "900" })).await;
     for group in 0..GROUPS {

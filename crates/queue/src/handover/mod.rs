@@ -4,16 +4,18 @@
 //! groups that have moved, or deduplication ids. Until then, the *handover* from that generation is in progress.
 //! `docs/architecture.md` states the invariants.
 
+mod encoding;
 pub(crate) mod query;
 pub(crate) mod remainder;
 
-use crate::codec::{DecodeError, Reader, Writer};
+use crate::codec::{DecodeError, Reader};
 use crate::coded::{Coded, fields};
 use crate::descriptor::Descriptor;
 use crate::extensions::{ExtensionTag, Extensions};
 use crate::format::Feature;
 use crate::ids::PartitionId;
 use crate::message_groups::message_group_partition;
+use encoding::{VERSION, decode, encode};
 use remainder::{GroupFilter, Remainder};
 
 /// A [`Generation`].
@@ -26,8 +28,6 @@ const FORMER_SPREADS: ExtensionTag = ExtensionTag::new(Feature::FifoHandover, 2)
 pub(crate) const WIDENING_DUE: ExtensionTag = ExtensionTag::new(Feature::FifoHandover, 3);
 
 const TAGS: [ExtensionTag; 3] = [GENERATION, FORMER_SPREADS, WIDENING_DUE];
-
-const VERSION: u8 = 1;
 
 /// What a FIFO queue keeps for good once it has changed its spread.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -194,19 +194,6 @@ impl FormerSpread {
     pub fn has_messages(&self) -> bool {
         self.remainder.groups != GroupFilter::NONE
     }
-}
-
-pub(crate) fn encode(value: &impl Coded) -> Vec<u8> {
-    let mut writer = Writer::versioned(VERSION);
-    value.write(&mut writer);
-    writer.finish()
-}
-
-pub(crate) fn decode<T: Coded>(bytes: &[u8]) -> Result<T, DecodeError> {
-    let mut reader = Reader::versioned(bytes, VERSION)?;
-    let value = T::read(&mut reader, "handover")?;
-    reader.finish()?;
-    Ok(value)
 }
 
 fields! { Generation { number, since_version, first_spread, used } }

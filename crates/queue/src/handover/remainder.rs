@@ -1,5 +1,6 @@
 //! What the partitions of a former generation still have.
 
+use super::encoding;
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields};
 use crate::ids::mix;
@@ -65,12 +66,12 @@ impl Remainder {
 
     /// The form in which a metadata command carries it.
     pub fn encode(&self) -> Vec<u8> {
-        super::encode(self)
+        encoding::encode(self)
     }
 
     /// Reads what [`Remainder::encode`] wrote.
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
-        super::decode(bytes)
+        encoding::decode(bytes)
     }
 }
 

@@ -14,8 +14,10 @@ mod discard;
 pub(crate) mod emit;
 mod events;
 pub(crate) mod flows;
+mod forward;
 pub(crate) mod forwarded;
 mod room;
+mod split;
 pub(crate) mod split_marks;
 pub(crate) mod statistics;
 

@@ -1,13 +1,10 @@
 //! What a partition has taken of the outboxes of a FIFO queue that has changed its spread.
 //!
-//! Such an outbox keeps its [`Destination`], so that each message group stays in one outbox. The relay *splits* each batch among
+//! Such an outbox keeps its destination, so that each message group stays in one outbox. The relay *splits* each batch among
 //! the partitions that have the groups now. A partition sees only its own part, so a high-water mark would say nothing about
 //! the other items. It therefore lists the items that it has taken, until a later batch shows that all parts have arrived.
 
-use super::Outboxes;
-use super::commands::Destination;
 use crate::coded::fields;
-use crate::ids::PartitionId;
 
 /// Items of one outbox that are known to be taken.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -47,41 +44,6 @@ impl SplitMarks {
         self.listed.sort_unstable();
         self.listed.dedup();
         self.listed.shrink_to(2 * self.listed.len());
-    }
-}
-
-impl Outboxes {
-    /// What the queue has taken here of an outbox of `source`. `own` is the partition of these outboxes.
-    pub(crate) fn split_marks(
-        &self,
-        outbox: Destination,
-        source: PartitionId,
-        own: PartitionId,
-    ) -> SplitMarks {
-        let stored = self.split_marks.get(&(outbox, source));
-        let mut marks = stored.cloned().unwrap_or_default();
-        // Before the first change, whole batches went to the outbox's own partition.
-        if outbox.partition == own {
-            marks.add(self.mark(outbox.queue, source), &[]);
-        }
-        marks
-    }
-
-    pub(crate) fn set_split_marks(
-        &mut self,
-        outbox: Destination,
-        source: PartitionId,
-        marks: SplitMarks,
-    ) {
-        self.listed_marks += marks.listed.len();
-        let before = self.split_marks.insert((outbox, source), marks);
-        self.listed_marks -= before.map_or(0, |before| before.listed.len());
-    }
-
-    /// Recounts `listed_marks`.
-    pub(super) fn count_listed_marks(&mut self) {
-        let all = self.split_marks.values();
-        self.listed_marks = all.map(|marks| marks.listed.len()).sum();
     }
 }
 

@@ -56,7 +56,7 @@ impl Partition {
             // A message whose move the current entry has begun is neither in the slice nor in an outbox.
             HandoverQuery::Remainders { .. } if !self.transfers.is_empty() => Reply::Outdated,
             HandoverQuery::Remainders { salt } => {
-                let leaving = self.outboxes.dead_letters_from(queue);
+                let leaving = self.outboxes.forwarded_from(queue);
                 Reply::Remainders(Remainders {
                     generation: slice.descriptor.generation_number(),
                     groups: fifo.group_count() as u64,
@@ -126,27 +126,33 @@ impl Partition {
 
     /// The outbox for a message that must not enter its target's slice here.
     pub(super) fn forwarding_outbox(&self, transfer: &Transfer) -> Option<Destination> {
-        let deciding = match transfer.arrival {
-            Arrival::DeadLetter(_) => transfer.source,
-            Arrival::Redriven | Arrival::Due => transfer.target,
+        let changed = |queue| {
+            let descriptor = self.descriptor(queue);
+            descriptor.filter(|descriptor| descriptor.generation_number() > 0)
         };
-        let descriptor = self.descriptor(deciding)?;
-        if descriptor.generation_number() == 0 {
-            return None;
-        }
         let group = transfer
             .message
             .message_group
             .as_deref()
             .unwrap_or_default();
-        let address = descriptor.address_of(group);
-        let stays = match transfer.arrival {
-            Arrival::DeadLetter(_) => address == self.id,
-            Arrival::Due => {
-                message_group_partition(descriptor.id, &descriptor.spread, group) == self.id
+        let (address, stays) = match (&transfer.arrival, changed(transfer.target)) {
+            (Arrival::DeadLetter(_), _) => {
+                let address = changed(transfer.source)?.address_of(group);
+                (address, address == self.id)
+            }
+            (Arrival::Due, target) => {
+                let target = target?;
+                let partition = message_group_partition(target.id, &target.spread, group);
+                (target.address_of(group), partition == self.id)
             }
             // Even in its group's partition, it must not overtake those that were forwarded before a change.
-            Arrival::Redriven => false,
+            (Arrival::Redriven, Some(target)) => (target.address_of(group), false),
+            // Its group may leave several partitions of the source.
+            (Arrival::Redriven, None) => {
+                changed(transfer.source)?;
+                let address = self.descriptor(transfer.target)?.address_of(group);
+                (address, address == self.id)
+            }
         };
         (!stays).then_some(Destination {
             queue: transfer.target,
@@ -159,13 +165,19 @@ impl Partition {
         let message = &transfer.message;
         let day_ms = self.moment().day_ms;
         let day = |at: u64| at.saturating_add_signed(self.day_offset_ms(at));
+        let source = self.fifo(transfer.source);
+        let generation = source.map_or(0, |fifo| fifo.generation_of(message.name));
+        let origin = match transfer.arrival {
+            Arrival::DeadLetter(_) | Arrival::Redriven => Some((transfer.source, generation)),
+            Arrival::Due => None,
+        };
         let mut forwarded = Forwarded {
             message_group: message
                 .message_group
                 .as_deref()
                 .unwrap_or_default()
                 .to_owned(),
-            origin: None,
+            origin,
             redriven: None,
             past: Past {
                 purge_epoch: transfer.purge_epoch,
@@ -187,9 +199,6 @@ impl Partition {
                 past.state.expires_at_ms = ttl_ms.map(|ttl_ms| day_ms.saturating_add(ttl_ms));
             }
             Arrival::DeadLetter(source) => {
-                let generation = self
-                    .fifo(transfer.source)
-                    .map_or(0, |fifo| fifo.generation_of(message.name));
                 let before = message.transferred;
                 let received = before.filter(|before| before.receive_count > 0);
                 let first_received_at = received
@@ -197,7 +206,6 @@ impl Partition {
                         before.first_received_at
                     });
                 let receive_count = message.tracked.receive_count;
-                forwarded.origin = Some((transfer.source, generation));
                 forwarded.redriven = before.and_then(|before| before.redriven_name());
                 past.sent_at_ms = before
                     .map(|before| before.sent_at)

@@ -397,7 +397,12 @@ impl Partition {
                     .extensions
                     .besides_generations()
                     .eq(descriptor.extensions.besides_generations());
-                if is_purged || has_other_options || before.paused != descriptor.paused {
+                let has_moved_groups = before.generation_number() != descriptor.generation_number();
+                if is_purged
+                    || has_other_options
+                    || has_moved_groups
+                    || before.paused != descriptor.paused
+                {
                     regrouped.push(queue);
                 }
                 slice.put_descriptor(descriptor, now, outage);

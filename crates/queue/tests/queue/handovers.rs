@@ -178,10 +178,10 @@ fn a_purge_drops_the_messages_that_were_forwarded_before_it() {
 }
 
 #[test]
-fn a_handover_does_not_delay_the_next_descriptor() {
+fn a_new_generation_delays_the_next_descriptor_but_a_report_does_not() {
     let mut queue = on(&[HERE], FormatLevel::LATEST);
     move_to(&mut queue, &[HERE, THERE]);
-    assert_eq!(queue.effects.regrouped, []);
+    assert_eq!(queue.effects.regrouped.len(), 1);
     store_remainder(&mut queue, Remainder::NOTHING);
     assert_eq!(queue.effects.regrouped, []);
 }

@@ -284,7 +284,7 @@ impl LeaderTask {
         if !self.raft.has_room() || self.group.refuses_messages() {
             Some(Shortage::Disk)
         } else if self.is_out_of_memory_for(call.command.queue)
-            && !only_moves(call)
+            && (!only_moves(call) || self.memory.budget().is_at_reserve())
             && !self.feeds_short_queue(call)
             && !self.fires_without_backlog(call)
         {
@@ -440,8 +440,8 @@ impl LeaderTask {
     }
 }
 
-/// Whether a call brings only forwarded messages. Like a move within a partition, it must not wait for memory: the outbox
-/// needs more of it than the queue does.
+/// Whether a call brings only forwarded messages. Like a move within a partition, it need not wait for memory: the outbox
+/// needs more of it than the queue does. The outbox may be on other nodes, so it must leave the reserve of small tenants.
 fn only_moves(call: &Call) -> bool {
     matches!(&call.command.operation, Operation::Deliver(deliver) if deliver.pasts.len() == deliver.messages.len())
 }

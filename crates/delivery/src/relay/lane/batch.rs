@@ -9,20 +9,11 @@ use hikyaku_queue::{
     Reply, SendMessage, Split,
 };
 
+use super::rendered::Rendered;
 use super::{Budget, Lane, Stall};
 use crate::relay::metering::meter;
 use crate::topics::render::render;
 use crate::topics::restored::describe;
-
-/// An item as a message of its queue.
-pub(in crate::relay) struct Rendered {
-    pub item: Item,
-    pub message: SendMessage,
-    /// Sealed, if the queue's owner encrypts.
-    pub body: Bytes,
-    /// Set for [`Purpose::Forward`].
-    pub forwarded: Option<Box<Forwarded>>,
-}
 
 impl Lane<'_> {
     /// Renders the first items of a batch. It stops at one that cannot be read: the high-water mark must not pass it.

@@ -13,7 +13,8 @@ use hikyaku_queue::{
     SplitMarks, message_group_partition,
 };
 
-use super::{Lane, Rendered, Stall};
+use super::rendered::Rendered;
+use super::{Lane, Stall};
 
 impl Lane<'_> {
     /// Succeeds when every part is taken. A later attempt repeats all parts, and the partitions skip what they have.

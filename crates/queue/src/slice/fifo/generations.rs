@@ -6,27 +6,15 @@
 use std::collections::BTreeMap;
 
 use super::Fifo;
+use super::generation_state::{Generations, Starts};
 use crate::descriptor::Descriptor;
 use crate::handover::FormerSpread;
 use crate::handover::remainder::{GroupFilter, Remainder};
-use crate::ids::{PackedName, PartitionId, QueueId};
-use crate::message_groups::{GroupHash, slot_partition};
+use crate::ids::{PackedName, PartitionId};
+use crate::message_groups::GroupHash;
 
 /// With more groups from former generations, a report includes every group. That saves the scan, and a bitmap would be nearly full.
 const SCANNED_MAX: usize = 100_000;
-
-/// The first name of each generation above 0 that may have messages or deduplication ids here, with the generation's number.
-pub(crate) type Starts = Vec<(PackedName, u64)>;
-
-/// See the module.
-#[derive(Debug, Clone)]
-pub(super) struct Generations {
-    queue: QueueId,
-    partition: PartitionId,
-    starts: Starts,
-    /// The former generations that hold messages.
-    awaited: Vec<FormerSpread>,
-}
 
 /// A descriptor, and where it takes effect.
 #[derive(Clone, Copy)]
@@ -36,29 +24,6 @@ pub(crate) struct Arrived<'a> {
     /// Above the names of all earlier messages, and at most that of the next.
     pub next_name: PackedName,
     pub now: u64,
-}
-
-impl Generations {
-    fn new(descriptor: &Descriptor, partition: PartitionId, starts: Starts) -> Self {
-        let mut awaited = descriptor.former_spreads();
-        awaited.retain(FormerSpread::has_messages);
-        Self {
-            queue: descriptor.id,
-            partition,
-            starts,
-            awaited,
-        }
-    }
-
-    /// The first name of a generation after this one.
-    fn end_of(&self, generation: u64) -> Option<PackedName> {
-        let later = self.starts.iter().find(|(_, other)| *other > generation);
-        later.map(|(start, _)| *start)
-    }
-
-    fn owns(&self, spread: &[PartitionId], group: GroupHash) -> bool {
-        slot_partition(self.queue, spread, group.slot()) == self.partition
-    }
 }
 
 impl Fifo {
@@ -138,7 +103,7 @@ impl Fifo {
         generations.end_of(awaited.generation)
     }
 
-    /// What remains here of each former generation. `leaving` has the group and the generation of each dead letter that has
+    /// What remains here of each former generation. `leaving` has the group and the generation of each message that has
     /// left the slice, and still waits in an outbox.
     pub fn remainders<'a>(
         &'a self,

@@ -18,6 +18,7 @@
 mod ages;
 mod blocked;
 mod checkpoint;
+mod generation_state;
 pub(crate) mod generations;
 mod group;
 mod groups;
@@ -44,7 +45,7 @@ use crate::slice::group_rates::GroupRates;
 use crate::slice::lease::Lease;
 use crate::slice::receive_attempts::Attempts;
 use crate::slice::throttled::ThrottledGroups;
-use generations::Generations;
+use generation_state::Generations;
 use group::{GROUP_BYTES, Group};
 
 /// Untouched messages of one message group, sent at one log time while the queue has a delay.
@@ -164,7 +165,7 @@ impl Fifo {
         for (_, slot) in heads.take_while(|(head, _)| head.index() < before) {
             let (_, of_group) = self.group_after(slot, PackedName::BEFORE_ALL, now);
             let movable = of_group.map_while(|(name, is_visible)| {
-                (is_visible && name.index() < before).then_some(name)
+                (is_visible && name.index() < before && !self.is_held(slot, name)).then_some(name)
             });
             names.extend(movable.take(max - names.len()));
             if names.len() == max {

@@ -28,7 +28,13 @@ impl Model {
             Cause::DeadLetter { from, .. } => changed(from).is_some_and(|(_, generation)| {
                 message_group_partition(from, &generation.first_spread, group) != self.partition
             }),
-            Cause::MovedBack => changed(arriving.target).is_some(),
+            Cause::MovedBack { .. } if changed(arriving.target).is_some() => true,
+            Cause::MovedBack { from } => {
+                let target = self.queue(arriving.target).map(|queue| &queue.descriptor);
+                changed(from).and(target).is_some_and(|target| {
+                    message_group_partition(target.id, &target.spread, group) != self.partition
+                })
+            }
             Cause::Due { .. } => changed(arriving.target).is_some_and(|(target, _)| {
                 message_group_partition(target.id, &target.spread, group) != self.partition
             }),

@@ -39,6 +39,14 @@ impl Model {
             return Reply::MoveBlocked(MoveObstacle::NoSource);
         }
         let mut movable = queue.movable(now, before, stays);
+        if !skips {
+            let held = queue
+                .messages
+                .iter()
+                .filter(|message| queue.is_held(message));
+            let held = Vec::from_iter(held.map(|message| message.name));
+            movable.retain(|name| !held.contains(name));
+        }
         if skips && !queue.is_fifo() {
             movable.sort_by_key(|name| std::cmp::Reverse(queue.message(*name).unwrap().priority));
         }
@@ -129,7 +137,7 @@ impl Model {
         self.arriving.push(Arriving {
             target,
             purge_epoch,
-            cause: Cause::MovedBack,
+            cause: Cause::MovedBack { from },
             message,
         });
     }
@@ -199,7 +207,7 @@ impl Queue {
         let body = before.as_ref().map_or(message.name, |letter| letter.body);
         let redriven = before.as_ref().and_then(|letter| letter.redriven);
         let priority = before.as_ref().map_or(message.priority, |it| it.priority);
-        let comes_back = matches!(arriving.cause, Cause::MovedBack);
+        let comes_back = matches!(arriving.cause, Cause::MovedBack { .. });
         if comes_back {
             (message.count, message.number) = (0, 0);
         }
@@ -233,7 +241,7 @@ impl Queue {
             moved_at: now,
             source: match arriving.cause {
                 Cause::DeadLetter { source, .. } => Some(source),
-                Cause::MovedBack | Cause::Due { .. } => None,
+                Cause::MovedBack { .. } | Cause::Due { .. } => None,
             },
             priority,
             is_expired: std::mem::take(&mut message.has_expired),
