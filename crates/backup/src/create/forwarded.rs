@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hikyaku_metadata::{QueueRecord, Records};
-use hikyaku_queue::{Destination, Partition, PartitionId, Purpose, QueueId};
+use hikyaku_queue::{Destination, Partition, PartitionId, Purpose, QueueId, QueueKind};
 
 use super::{Run, messages};
 use crate::catalogue::{self, Catalogue};
@@ -176,9 +176,13 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             .insert(partition, state.applied().index)
             .unwrap_or(0);
         // A message may have moved on to a queue that is newer than the records.
+        let is_new_fifo = |queue: &QueueId| {
+            let kind = state.descriptor(*queue).map(|descriptor| descriptor.kind);
+            records.queues.get(queue).is_none() && matches!(kind, Some(QueueKind::Fifo { .. }))
+        };
         let queues = state
             .queues()
-            .filter(|queue| targets.contains(queue) || records.queues.get(queue).is_none());
+            .filter(|queue| targets.contains(queue) || is_new_fifo(queue));
         let all = queues.flat_map(|queue| messages::moved_since(&state, queue, copied_at));
         let arrivals = Vec::from_iter(all);
         let names = arrivals.iter().map(|(_, message)| message.name).collect();

@@ -11,7 +11,7 @@ use serde_json::json;
 use tokio::time::sleep;
 
 use super::context::{Context, PERIOD, Queue, body, parse, retry};
-use crate::client::{Incoming, Wanted};
+use crate::client::{CallError, Incoming, Wanted};
 use crate::report::Tally;
 use crate::spread_changes::fifo_change;
 
@@ -23,8 +23,11 @@ const MESSAGES: u64 = 2 * GROUPS;
 /// A step that is incomplete after so many successful polls has lost a message. They take at least two minutes.
 const POLLS_MAX: u32 = 480;
 
-/// A request to start a redrive that had no response may take effect for so long.
-const LATE_REDRIVE: Duration = Duration::from_secs(60);
+/// A request without a response may take effect for so long.
+const LATE_EFFECT: Duration = Duration::from_secs(60);
+
+/// A repeated send is certainly a duplicate for so long: the deduplication window is five minutes.
+const DEDUPLICATED_FOR: Duration = Duration::from_mins(4);
 
 /// Leaves the messages visible, so that the next receive makes them dead letters.
 const FAILING_RECEIVE: Wanted = Wanted {
@@ -62,9 +65,11 @@ pub struct DeadLetters {
     /// The number of the cycle's first message.
     first: u64,
     consumed: Consumed,
-    /// A redrive that starts late may reorder and repeat the messages of a cycle that begins before this time.
-    late_redrive_until: Duration,
-    /// Whether no such redrive can affect this cycle.
+    /// When the cycle began.
+    began_at: Duration,
+    /// A receive or a redrive that takes effect late may reorder and repeat the messages of a cycle that begins before this time.
+    late_effects_until: Duration,
+    /// Whether this cycle is free of such effects.
     is_certain: bool,
     tally: Tally,
 }
@@ -85,7 +90,8 @@ impl DeadLetters {
             dead_arn,
             first: 0,
             consumed: Consumed::default(),
-            late_redrive_until: Duration::ZERO,
+            began_at: context.now(),
+            late_effects_until: Duration::ZERO,
             is_certain: true,
             tally: Tally::new(
                 "dead-letter",
@@ -149,14 +155,18 @@ impl DeadLetters {
                     })
                 });
                 self.source.send(entries.collect()).await?;
+                self.is_certain &= context.now() < self.began_at + DEDUPLICATED_FOR;
                 Ok(true)
             }
             Step::Count => {
-                let count = total(&mut self.source).await?;
+                let mut count = total(&mut self.source).await?;
+                if !self.is_certain {
+                    count += total(&mut self.dead).await?;
+                }
                 Ok(self.has_all(count))
             }
             Step::Fail => {
-                self.fail().await?;
+                self.fail(context).await?;
                 let count = total(&mut self.dead).await?;
                 Ok(self.has_all(count))
             }
@@ -180,10 +190,20 @@ impl DeadLetters {
         true
     }
 
-    async fn fail(&mut self) -> anyhow::Result<()> {
+    async fn fail(&mut self, context: &Context<'_>) -> anyhow::Result<()> {
         let Queue { url, connection } = &mut self.source;
-        connection.receive(url, FAILING_RECEIVE).await?;
+        let received = connection.receive(url, FAILING_RECEIVE).await;
+        // A receive that failed in another way is in its partition's log before the next one, or never.
+        if matches!(received, Err(CallError::TooSlow(_))) {
+            self.expect_late_effect(context);
+        }
+        received?;
         Ok(())
+    }
+
+    fn expect_late_effect(&mut self, context: &Context<'_>) {
+        self.is_certain = false;
+        self.late_effects_until = context.now() + LATE_EFFECT;
     }
 
     async fn redrive(&mut self, context: &Context<'_>) -> anyhow::Result<bool> {
@@ -200,8 +220,7 @@ impl DeadLetters {
         let connection = &mut self.dead.connection;
         let started = connection.call("StartMessageMoveTask", &request).await;
         if started.as_ref().is_err_and(|error| !error.had_no_effect()) {
-            self.is_certain = false;
-            self.late_redrive_until = context.now() + LATE_REDRIVE;
+            self.expect_late_effect(context);
         }
         started?;
         Ok(false)
@@ -209,7 +228,7 @@ impl DeadLetters {
 
     async fn consume(&mut self, context: &Context<'_>) -> anyhow::Result<bool> {
         if !self.is_certain {
-            self.fail().await?;
+            self.fail(context).await?;
         }
         let messages = self.dead.receive(10).await?;
         for message in &messages {
@@ -228,7 +247,8 @@ impl DeadLetters {
         }
         self.first += MESSAGES;
         self.consumed = Consumed::default();
-        self.is_certain = context.now() >= self.late_redrive_until;
+        self.began_at = context.now();
+        self.is_certain = self.began_at >= self.late_effects_until;
         Ok(true)
     }
 }

@@ -6,7 +6,9 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
+use crate::contract::runner::room_for_large_messages;
 use crate::contract::sns::state;
+use crate::harness::{Setup, TestServer};
 use crate::signers::{ALICE, json_request, send_signed};
 use crate::tenant_isolation::arn_of;
 use crate::topics::fixture::{Fixture, open_to_all, tenant};
@@ -361,6 +363,84 @@ async fn a_redrive_out_of_a_changing_queue_keeps_each_group_in_order_and_in_one_
     owner.call("StartMessageMoveTask", redrive).await;
     sleep(Duration::from_secs(60)).await;
     assert_groups(&owner.drain(DEAD).await, &["a", "b"]);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_redrive_keeps_each_group_in_one_partition_when_its_source_changes_for_the_first_time() {
+    let owner = Owner::with_queue(json!({})).await;
+    let policy = json!({ "deadLetterTargetArn": arn_of(ALICE, QUEUE), "maxReceiveCount": 1 });
+    let attributes = json!({ "RedrivePolicy": policy.to_string(), "DeduplicationScope": "messageGroup", "Hikyaku.Spread": "2" });
+    owner.create("wide.fifo", attributes).await;
+    let redrive =
+        json!({ "SourceArn": arn_of(ALICE, QUEUE), "DestinationArn": arn_of(ALICE, "wide.fifo") });
+    owner.send_round("a").await;
+    owner.call("StartMessageMoveTask", redrive.clone()).await;
+    sleep(REPORTED_WITHIN).await;
+    assert_groups(&owner.hold_all("wide.fifo", 600).await, &["a"]);
+
+    owner.widen().await;
+    owner.send_round("b").await;
+    owner.call("StartMessageMoveTask", redrive).await;
+    sleep(Duration::from_secs(60)).await;
+    assert_eq!(owner.stats().await["Visible"], 0);
+    assert_eq!(owner.hold_all("wide.fifo", 600).await, Vec::<Value>::new());
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn dead_letters_reach_their_queue_on_a_node_that_is_out_of_memory() {
+    let setup = Setup {
+        memory_bytes: 1 << 20,
+        log: room_for_large_messages(),
+        ..Setup::default()
+    };
+    let server = TestServer::start_as(setup).await;
+    server.node.finalize(false).await.unwrap();
+    let mut client = server.client().await;
+    let dead = client.create(DEAD, json!({ "FifoQueue": "true" })).await;
+    let policy = json!({ "deadLetterTargetArn": format!("arn:aws:sqs:us-east-1:000000000000:{DEAD}"), "maxReceiveCount": 1 });
+    let attributes = json!({
+        "FifoQueue": "true", "RedrivePolicy": policy.to_string(), "Hikyaku.MaximumBatchSize": "500", "Hikyaku.DeduplicationSeconds": "1",
+    });
+    let url = client.create(QUEUE, attributes).await;
+    let wide = json!({ "DeduplicationScope": "messageGroup", "Hikyaku.Spread": "2" });
+    client
+        .act(
+            "SetQueueAttributes",
+            json!({ "QueueUrl": url, "Attributes": wide }),
+        )
+        .await;
+    let messages: usize = 20_000;
+    for first in (0..messages).step_by(500) {
+        let entries = (first..first + 500).map(|number| {
+            let id = number.to_string();
+            json!({ "Id": id, "MessageBody": "x", "MessageGroupId": (number / 50 % GROUPS).to_string(), "MessageDeduplicationId": id })
+        });
+        let batch = json!({ "QueueUrl": url, "Entries": Vec::from_iter(entries) });
+        let sent = client.act("SendMessageBatch", batch).await;
+        assert_eq!(sent["Failed"][0], Value::Null);
+        sleep(Duration::from_secs(1)).await;
+    }
+
+    let receive = json!({ "QueueUrl": url, "MaxNumberOfMessages": 500, "VisibilityTimeout": 0 });
+    for _ in 0..500 {
+        client.ask("ReceiveMessage", receive.clone()).await;
+        sleep(Duration::from_millis(100)).await;
+    }
+    let mut counts = Vec::new();
+    for queue in [&url, &dead] {
+        let count = json!({ "QueueUrl": queue, "AttributeNames": ["ApproximateNumberOfMessages"] });
+        let counted = client.act("GetQueueAttributes", count).await;
+        let number = counted["Attributes"]["ApproximateNumberOfMessages"].as_str();
+        counts.push(number.unwrap().parse::<usize>().unwrap());
+    }
+    assert!(counts[1] > 3_000, "{counts:?}");
+    assert_eq!(counts[0] + counts[1], messages, "none waits in an outbox");
+    let send = json!({ "QueueUrl": url, "MessageBody": "x", "MessageGroupId": "g", "MessageDeduplicationId": "last" });
+    let rejected = client.ask("SendMessage", send).await;
+    assert!(
+        rejected.body.contains("limits.memory_bytes"),
+        "{rejected:?}"
+    );
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

@@ -17,8 +17,8 @@ use crate::slice::deduplication::GroupedId;
 use crate::slice::fifo::Fifo;
 use crate::slice::fifo::generations::Arrived;
 
-/// More than a relay delivers between two trims, so that only a stall pauses a move task.
-const REDRIVE_BACKLOG_MAX: u64 = 4_000;
+/// More than a relay delivers between two trims, so that only a stall reaches it.
+const FORWARDED_BACKLOG_MAX: u64 = 4_000;
 
 impl Partition {
     /// The response to a query at `now`; `None` until the slice has the descriptor that the command names.
@@ -92,7 +92,17 @@ impl Partition {
         let mut targets = order
             .into_iter()
             .flat_map(|order| order.destination.iter().chain(order.sources.values()));
-        targets.any(|target| self.outboxes.forwarded_to(*target) >= REDRIVE_BACKLOG_MAX)
+        targets.any(|target| self.outboxes.forwarded_to(*target) >= FORWARDED_BACKLOG_MAX)
+    }
+
+    /// Whether so many dead letters of a queue wait in outboxes that further ones should not take the memory of other tenants.
+    pub fn has_dead_letter_backlog(&self, queue: QueueId) -> bool {
+        let redrive = self
+            .descriptor(queue)
+            .and_then(|descriptor| descriptor.redrive.as_ref());
+        redrive.is_some_and(|redrive| {
+            self.outboxes.forwarded_to(redrive.target) >= FORWARDED_BACKLOG_MAX
+        })
     }
 
     /// What this partition has taken of an outbox of `source`.
@@ -147,10 +157,11 @@ impl Partition {
             }
             // Even in its group's partition, it must not overtake those that were forwarded before a change.
             (Arrival::Redriven, Some(target)) => (target.address_of(group), false),
-            // Its group may leave several partitions of the source.
+            // The dead letters of a group are in one partition already.
+            (Arrival::Redriven, None) if transfer.message.options.was_dead_letter => return None,
+            // The rest of its group joins the messages that moved before the source changed.
             (Arrival::Redriven, None) => {
-                changed(transfer.source)?;
-                let address = self.descriptor(transfer.target)?.address_of(group);
+                let address = changed(transfer.source)?.address_of(group);
                 (address, address == self.id)
             }
         };

@@ -284,7 +284,7 @@ impl LeaderTask {
         if !self.raft.has_room() || self.group.refuses_messages() {
             Some(Shortage::Disk)
         } else if self.is_out_of_memory_for(call.command.queue)
-            && (!only_moves(call) || self.memory.budget().is_at_reserve())
+            && !self.moves_within_memory(call)
             && !self.feeds_short_queue(call)
             && !self.fires_without_backlog(call)
         {
@@ -292,6 +292,17 @@ impl LeaderTask {
         } else {
             None
         }
+    }
+
+    /// Whether a call brings only forwarded messages that need not wait for memory. The outbox needs more of it than the
+    /// queue does, so the move frees memory on a node with both. From another node, it must leave the reserve of small tenants.
+    fn moves_within_memory(&self, call: &Call) -> bool {
+        let Operation::Deliver(deliver) = &call.command.operation else {
+            return false;
+        };
+        let has_outbox = || self.view.router.partition(deliver.source).is_some();
+        deliver.pasts.len() == deliver.messages.len()
+            && (!self.memory.budget().is_at_reserve() || has_outbox())
     }
 
     /// Whether a call moves outbox items to a queue with few messages. It must not wait for memory, which may be held by
@@ -438,10 +449,4 @@ impl LeaderTask {
             _ => self.answer_without_messages(call, now_ms),
         }
     }
-}
-
-/// Whether a call brings only forwarded messages. Like a move within a partition, it need not wait for memory: the outbox
-/// needs more of it than the queue does. The outbox may be on other nodes, so it must leave the reserve of small tenants.
-fn only_moves(call: &Call) -> bool {
-    matches!(&call.command.operation, Operation::Deliver(deliver) if deliver.pasts.len() == deliver.messages.len())
 }

@@ -93,6 +93,12 @@ impl LeaderTask {
         if !self.is_out_of_memory_for(queue) {
             return false;
         }
+        if self
+            .group
+            .with_machine(|machine| machine.0.has_dead_letter_backlog(queue))
+        {
+            return true;
+        }
         let budget = self.memory.budget();
         let headroom = match budget.is_at_reserve() {
             true => RECEIVE_HEADROOM_MIN,

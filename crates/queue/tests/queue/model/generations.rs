@@ -24,17 +24,17 @@ impl Model {
             let descriptor = &self.queue(id)?.descriptor;
             Some((descriptor, descriptor.generation()?))
         };
+        let letter = arriving.message.letter.as_ref();
+        let is_dead_letter = letter.is_some_and(|letter| letter.source.is_some());
         match arriving.cause {
             Cause::DeadLetter { from, .. } => changed(from).is_some_and(|(_, generation)| {
                 message_group_partition(from, &generation.first_spread, group) != self.partition
             }),
             Cause::MovedBack { .. } if changed(arriving.target).is_some() => true,
-            Cause::MovedBack { from } => {
-                let target = self.queue(arriving.target).map(|queue| &queue.descriptor);
-                changed(from).and(target).is_some_and(|target| {
-                    message_group_partition(target.id, &target.spread, group) != self.partition
-                })
-            }
+            Cause::MovedBack { .. } if is_dead_letter => false,
+            Cause::MovedBack { from } => changed(from).is_some_and(|(_, generation)| {
+                message_group_partition(from, &generation.first_spread, group) != self.partition
+            }),
             Cause::Due { .. } => changed(arriving.target).is_some_and(|(target, _)| {
                 message_group_partition(target.id, &target.spread, group) != self.partition
             }),
