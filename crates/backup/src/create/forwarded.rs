@@ -1,7 +1,7 @@
 //! Keeps the messages that move between partitions after a FIFO queue has changed its spread.
 //!
-//! Such a queue forwards its dead letters and its redriven messages through outboxes, so they move in both directions. One
-//! can leave a partition that is not copied yet for one that is. The backup therefore reads the FIFO queues of its tenant again at the end,
+//! Such a queue forwards its dead letters and its redriven messages through outboxes, and so does a redrive to
+//! another FIFO queue. Messages then move in both directions, and one can leave a partition that is not copied yet for one that is. The backup therefore reads the FIFO queues of its tenant again at the end,
 //! and adds what has arrived. A message that moved during the backup can then be in both of its queues.
 
 use std::collections::BTreeSet;
@@ -66,7 +66,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
     /// Adds the messages that have been forwarded since their partitions were copied. Returns the catalogue after that.
     pub(super) async fn copy_forwarded(&mut self, mut last: Catalogue) -> Result<Catalogue> {
         for round in 1..=ROUNDS_FOR_REPEATED_MOVES {
-            let targets = targets(&last.records);
+            let targets = targets(&self.catalogue.records, &last.records);
             if targets.is_empty() {
                 break;
             }
@@ -211,10 +211,12 @@ fn id_of(record: &QueueRecord) -> QueueId {
 }
 
 /// The queues that a forwarded message can reach, also by later moves within a partition.
-fn targets(records: &Records) -> BTreeSet<QueueId> {
-    let tenants = BTreeSet::from_iter(changed_queues(records).map(|record| record.tenant));
-    let queues = records.queues.values();
-    let reachable = queues.filter(|record| record.is_fifo() && tenants.contains(&record.tenant));
+fn targets(first: &Records, last: &Records) -> BTreeSet<QueueId> {
+    let fifo_queues = || last.queues.values().filter(|record| record.is_fifo());
+    let redriven = fifo_queues().filter(|record| was_redriven(first, record));
+    let forwarding = changed_queues(last).chain(redriven);
+    let tenants = BTreeSet::from_iter(forwarding.map(|record| record.tenant));
+    let reachable = fifo_queues().filter(|record| tenants.contains(&record.tenant));
     reachable.map(id_of).collect()
 }
 
@@ -230,10 +232,16 @@ fn has_chains(records: &Records) -> bool {
 
 /// Whether a move task of one of these queues has run between two catalogues.
 fn has_redrives(first: &Records, last: &Records, queues: &BTreeSet<QueueId>) -> bool {
-    queues.iter().any(|queue| {
-        let latest = |records: &Records| records.queues.get(queue)?.moves.first().cloned();
-        latest(last).is_some_and(|task| task.is_active() || Some(task) != latest(first))
-    })
+    let mut records = queues.iter().filter_map(|queue| last.queues.get(queue));
+    records.any(|record| was_redriven(first, record))
+}
+
+/// Whether a move task of a queue has run since an earlier catalogue.
+fn was_redriven(earlier: &Records, record: &QueueRecord) -> bool {
+    let before = earlier.queues.get(&id_of(record));
+    let task_before = before.and_then(|before| before.moves.first());
+    let latest = record.moves.first();
+    latest.is_some_and(|task| task.is_active() || Some(task) != task_before)
 }
 
 fn first_number(state: &Partition, to: Destination) -> Option<u64> {

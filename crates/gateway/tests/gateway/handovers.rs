@@ -366,7 +366,7 @@ async fn a_redrive_out_of_a_changing_queue_keeps_each_group_in_order_and_in_one_
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_redrive_keeps_each_group_in_one_partition_when_its_source_changes_for_the_first_time() {
+async fn a_redrive_to_another_queue_puts_each_group_into_its_own_partition() {
     let owner = Owner::with_queue(json!({})).await;
     let policy = json!({ "deadLetterTargetArn": arn_of(ALICE, QUEUE), "maxReceiveCount": 1 });
     let attributes = json!({ "RedrivePolicy": policy.to_string(), "DeduplicationScope": "messageGroup", "Hikyaku.Spread": "2" });
@@ -383,6 +383,10 @@ async fn a_redrive_keeps_each_group_in_one_partition_when_its_source_changes_for
     owner.call("StartMessageMoveTask", redrive).await;
     sleep(Duration::from_secs(60)).await;
     assert_eq!(owner.stats().await["Visible"], 0);
+    for group in 0..GROUPS {
+        let members = json!({ "QueueUrl": "wide.fifo", "MessageGroupId": group.to_string(), "MessageDeduplicationId": "c", "MessageBody": "c" });
+        owner.call("SendMessage", members).await;
+    }
     assert_eq!(owner.hold_all("wide.fifo", 600).await, Vec::<Value>::new());
 }
 

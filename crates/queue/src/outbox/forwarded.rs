@@ -1,7 +1,8 @@
 //! Outbox items that move a message to another partition.
 //!
 //! A move between queues normally stays in its partition. After a FIFO queue has changed its spread, that would put one message
-//! group into two partitions, which could not keep its order. Such a message is therefore *forwarded*.
+//! group into two partitions, which could not keep its order. So would a redrive to a FIFO queue that has the group elsewhere.
+//! Such a message is therefore *forwarded*.
 
 use crate::backup::MessageState;
 use crate::coded::fields;

@@ -51,12 +51,11 @@ impl Partition {
         if tracked.is_some_and(|it| it.is_in_flight(now)) {
             return false;
         }
-        let was_dead_letter = slice.is_dead_letter(name);
         let removed = slice.remove(name, message.message_group.as_deref(), now);
         let Some(mut removed) = removed else {
             return false;
         };
-        removed.options.was_dead_letter = was_dead_letter;
+        removed.options.is_chosen = true;
         self.start_transfers([removed], target, &Arrival::Redriven);
         true
     }

@@ -5,6 +5,7 @@ use super::transfers::{Arrival, Transfer};
 use crate::backup::MessageState;
 use crate::command::Command;
 use crate::descriptor::Descriptor;
+use crate::format::Feature;
 use crate::handover::query::{HandoverQuery, Remainders};
 use crate::ids::{PackedName, PartitionId, QueueId};
 use crate::message_groups::message_group_partition;
@@ -157,11 +158,12 @@ impl Partition {
             }
             // Even in its group's partition, it must not overtake those that were forwarded before a change.
             (Arrival::Redriven, Some(target)) => (target.address_of(group), false),
-            // The dead letters of a group are in one partition already.
-            (Arrival::Redriven, None) if transfer.message.options.was_dead_letter => return None,
-            // The rest of its group joins the messages that moved before the source changed.
+            // An operator's move stays atomic where it can.
+            (Arrival::Redriven, None) if transfer.message.options.is_chosen => return None,
             (Arrival::Redriven, None) => {
-                let address = changed(transfer.source)?.address_of(group);
+                let is_supported = self.format_level().supports(Feature::FifoHandover);
+                self.fifo(transfer.target).filter(|_| is_supported)?;
+                let address = self.descriptor(transfer.target)?.address_of(group);
                 (address, address == self.id)
             }
         };

@@ -79,14 +79,12 @@ impl Partition {
             match self.destination(queue, name) {
                 Ok(target) => {
                     let slice = self.advanced_slice(queue);
-                    let was_dead_letter = slice.is_dead_letter(name);
-                    let mut message = match skips {
+                    let message = match skips {
                         true => slice
                             .remove(name, group.as_deref(), now)
                             .expect("the message was just found"),
                         false => slice.take_out(name, now),
                     };
-                    message.options.was_dead_letter = was_dead_letter;
                     self.start_transfers([message], target, &Arrival::Redriven);
                     moved += 1;
                 }

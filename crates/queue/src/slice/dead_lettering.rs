@@ -44,8 +44,8 @@ pub(crate) struct CarriedOptions {
     pub is_expired: bool,
     /// Whether its group had a limit. It then keeps the group among any number of others, for the limit after a redrive.
     pub is_group_limited: bool,
-    /// Whether it is redriven, and had come to the queue that it leaves as a dead letter.
-    pub was_dead_letter: bool,
+    /// Whether an operator has chosen it for a move.
+    pub is_chosen: bool,
 }
 
 impl RemovedMessage {

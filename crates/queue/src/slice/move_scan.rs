@@ -77,11 +77,6 @@ impl MoveScan {
 }
 
 impl Slice {
-    /// Whether a message has come from another queue as a dead letter.
-    pub fn is_dead_letter(&self, name: PackedName) -> bool {
-        self.with(name).transferred().source(name).is_some()
-    }
-
     /// Searches for up to `max` dead letters of its move task whose sources exist. The slice must have been advanced to `now`.
     pub fn scan_dead_letters(&self, max: usize, now: u64) -> Option<MoveScan> {
         let (order, task) = (self.descriptor.move_order.as_ref()?, self.moving?);

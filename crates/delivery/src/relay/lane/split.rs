@@ -92,18 +92,19 @@ impl Lane<'_> {
     }
 }
 
-/// The partition that has an item's group now, unless the source of a forwarded item has chosen one to keep its group together.
+/// The dead letters of a group stay together in the partition that their source has chosen.
 fn partition_of(queue: &QueueRecord, to: Destination, rendered: &Rendered) -> PartitionId {
+    if rendered
+        .forwarded
+        .as_deref()
+        .is_some_and(Forwarded::is_dead_letter)
+    {
+        return to.partition;
+    }
     let group = rendered
         .message
         .message_group
         .as_deref()
         .unwrap_or_default();
-    let is_chosen = |forwarded: &Forwarded| {
-        forwarded.is_dead_letter() || queue.descriptor.address_of(group) != to.partition
-    };
-    if rendered.forwarded.as_deref().is_some_and(is_chosen) {
-        return to.partition;
-    }
     message_group_partition(to.queue, &queue.descriptor.spread, group)
 }

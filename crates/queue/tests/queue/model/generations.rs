@@ -1,7 +1,8 @@
 //! The model's FIFO queues after a change of their spread. It has no outboxes, so a forwarded message just disappears.
 
 use hikyaku_queue::{
-    Command, Descriptor, GroupFilter, Name, Past, Reply, SendMessage, message_group_partition,
+    Command, Descriptor, Feature, GroupFilter, Name, Past, Reply, SendMessage,
+    message_group_partition,
 };
 
 use super::{Arriving, Cause, Letter, Message, Model, Queue};
@@ -24,16 +25,17 @@ impl Model {
             let descriptor = &self.queue(id)?.descriptor;
             Some((descriptor, descriptor.generation()?))
         };
-        let letter = arriving.message.letter.as_ref();
-        let is_dead_letter = letter.is_some_and(|letter| letter.source.is_some());
         match arriving.cause {
             Cause::DeadLetter { from, .. } => changed(from).is_some_and(|(_, generation)| {
                 message_group_partition(from, &generation.first_spread, group) != self.partition
             }),
             Cause::MovedBack { .. } if changed(arriving.target).is_some() => true,
-            Cause::MovedBack { .. } if is_dead_letter => false,
-            Cause::MovedBack { from } => changed(from).is_some_and(|(_, generation)| {
-                message_group_partition(from, &generation.first_spread, group) != self.partition
+            Cause::MovedBack { is_chosen } => self.queue(arriving.target).is_some_and(|queue| {
+                let target = &queue.descriptor;
+                !is_chosen
+                    && queue.is_fifo()
+                    && self.level.supports(Feature::FifoHandover)
+                    && message_group_partition(target.id, &target.spread, group) != self.partition
             }),
             Cause::Due { .. } => changed(arriving.target).is_some_and(|(target, _)| {
                 message_group_partition(target.id, &target.spread, group) != self.partition

@@ -112,7 +112,7 @@ struct Arriving {
 #[derive(Debug)]
 enum Cause {
     DeadLetter { from: QueueId, source: String },
-    MovedBack { from: QueueId },
+    MovedBack { is_chosen: bool },
     Due { at: u64, ttl_seconds: Option<u32> },
 }
 

@@ -65,7 +65,9 @@ impl Model {
             let no_place = Reply::MoveBlocked(MoveObstacle::NoPlace { source });
             let refused = self.refusal(id, target, no_place).err();
             match (refused, target) {
-                (None, Some(target)) => self.take_back(id, name, target),
+                (None, Some(target)) => {
+                    self.take_back(id, name, target, Cause::MovedBack { is_chosen: false })
+                }
                 (Some(refused), _) if moved == 0 => return refused,
                 _ => break,
             }
@@ -120,14 +122,19 @@ impl Model {
             let found = queue.all_messages().find(|it| it.name == chosen.name);
             let moves = found.is_some_and(|it| !queue.is_in_flight(it, now));
             if moves {
-                self.take_back(id, chosen.name, target);
+                self.take_back(
+                    id,
+                    chosen.name,
+                    target,
+                    Cause::MovedBack { is_chosen: true },
+                );
             }
             moved.push(moves);
         }
         Reply::Moved(moved)
     }
 
-    fn take_back(&mut self, from: QueueId, name: Name, target: QueueId) {
+    fn take_back(&mut self, from: QueueId, name: Name, target: QueueId, cause: Cause) {
         let now = self.now;
         let message = self.queue_mut(from).take_out(name, now);
         let queue = self.queue_mut(target);
@@ -137,7 +144,7 @@ impl Model {
         self.arriving.push(Arriving {
             target,
             purge_epoch,
-            cause: Cause::MovedBack { from },
+            cause,
             message,
         });
     }
