@@ -129,7 +129,11 @@ pub async fn back_up(repository: &Repository, admin: &mut Admin) -> Backup {
         &mut pace,
     ))
     .await;
-    let backup = created.expect("the backup succeeds").backup;
+    let created = created.expect("the backup succeeds");
+    for warning in &created.warnings {
+        println!("backup warning: {warning}");
+    }
+    let backup = created.backup;
     let contents = &backup.manifest.contents;
     assert!(contents.is_complete(), "incomplete: {contents:?}");
     let is_encrypted = contents.messages == 0 || !contents.sealing_keys.is_empty();

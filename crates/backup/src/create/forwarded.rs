@@ -30,8 +30,10 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
     /// Waits until the copied outboxes of changed FIFO queues are delivered, and raises their marks.
     ///
     /// Their items go to several partitions, so no high-water mark says whether the copy of the queue has them.
-    pub(super) async fn wait_for_split_outboxes(&mut self) -> Result<()> {
-        let changed = BTreeSet::from_iter(changed_queues(&self.catalogue.records).map(id_of));
+    pub(super) async fn wait_for_split_outboxes(
+        &mut self,
+        changed: &BTreeSet<QueueId>,
+    ) -> Result<()> {
         let mut pauses = 0;
         for position in 0..self.outboxes.len() {
             let state = &self.outboxes[position].0;
@@ -199,6 +201,10 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         }
         Ok(())
     }
+}
+
+pub(super) fn changed_ids(records: &Records) -> BTreeSet<QueueId> {
+    changed_queues(records).map(id_of).collect()
 }
 
 fn changed_queues(records: &Records) -> impl Iterator<Item = &QueueRecord> {

@@ -202,13 +202,14 @@ fn follows_its_source(catalogue: &Catalogue, existing: &[Backup]) -> bool {
 
 impl<C: Cluster> Run<'_, '_, '_, C> {
     async fn run(mut self) -> Result<Created> {
-        let mut last = self.pass().await?;
+        let changed = forwarded::changed_ids(&self.catalogue.records);
+        let mut last = self.pass(&changed).await?;
         for _ in 1..PASSES_MAX {
             if !self.wait_for_dead_letters(&last.records).await? && !self.has_uncertain_items() {
                 break;
             }
             self.discard_pass();
-            last = self.pass().await?;
+            last = self.pass(&forwarded::changed_ids(&last.records)).await?;
         }
         // A restore follows the order of the sections.
         self.later_sections
@@ -241,7 +242,9 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
     }
 
     /// Runs the stages. The catalogue is read last, so that it has the queue and the data key of every message.
-    async fn pass(&mut self) -> Result<Catalogue> {
+    ///
+    /// `changed` has the FIFO queues that are known to have changed their spread.
+    async fn pass(&mut self, changed: &BTreeSet<QueueId>) -> Result<Catalogue> {
         self.copy_schedules().await?;
         let partitions = self.catalogue.partitions;
         for partition in 0..partitions {
@@ -252,7 +255,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             );
             self.copy_outboxes(partition).await?;
         }
-        self.wait_for_split_outboxes().await?;
+        self.wait_for_split_outboxes(changed).await?;
         let queues = self.catalogue.records.queues.values();
         let buffers: Vec<_> = queues
             .filter(|queue| match queue.role() {
