@@ -187,6 +187,13 @@ pub async fn create(
     created
 }
 
+/// The FIFO queues that have changed their spread.
+fn changed_ids(records: &Records) -> BTreeSet<QueueId> {
+    let descriptors = records.queues.values().map(|record| &record.descriptor);
+    let changed = descriptors.filter(|descriptor| descriptor.generation_number() > 0);
+    changed.map(|descriptor| descriptor.id).collect()
+}
+
 /// Whether a cluster that this one was restored from has a later backup than any of its own. `existing` is oldest first.
 fn follows_its_source(catalogue: &Catalogue, existing: &[Backup]) -> bool {
     let tenants = catalogue.records.tenants.values();
@@ -202,14 +209,14 @@ fn follows_its_source(catalogue: &Catalogue, existing: &[Backup]) -> bool {
 
 impl<C: Cluster> Run<'_, '_, '_, C> {
     async fn run(mut self) -> Result<Created> {
-        let changed = forwarded::changed_ids(&self.catalogue.records);
+        let changed = changed_ids(&self.catalogue.records);
         let mut last = self.pass(&changed).await?;
         for _ in 1..PASSES_MAX {
             if !self.wait_for_dead_letters(&last.records).await? && !self.has_uncertain_items() {
                 break;
             }
             self.discard_pass();
-            last = self.pass(&forwarded::changed_ids(&last.records)).await?;
+            last = self.pass(&changed_ids(&last.records)).await?;
         }
         // A restore follows the order of the sections.
         self.later_sections
