@@ -11,14 +11,14 @@ use hikyaku_queue::{
 use crate::support::{QUEUE, Queue, descriptor, grouped};
 
 /// The partition under test, and another one.
-const HERE: PartitionId = PartitionId(3);
-const THERE: PartitionId = PartitionId(4);
+pub const HERE: PartitionId = PartitionId(3);
+pub const THERE: PartitionId = PartitionId(4);
 
 const BY_GROUP: QueueKind = QueueKind::Fifo {
     dedup_scope: DeduplicationScope::MessageGroup,
 };
 
-fn on(spread: &[PartitionId], level: FormatLevel) -> Queue {
+pub fn on(spread: &[PartitionId], level: FormatLevel) -> Queue {
     let mut first = descriptor(QUEUE, BY_GROUP);
     first.spread = spread.to_vec();
     let mut queue = Queue::new(first);

@@ -17,6 +17,7 @@ mod fifo;
 mod forced;
 mod formats;
 mod full_subscribers;
+mod handover_checkpoints;
 mod handover_model;
 mod handovers;
 mod keyed_timers;

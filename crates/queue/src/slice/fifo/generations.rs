@@ -64,7 +64,7 @@ impl Fifo {
         Some(&self.generations.as_ref()?.starts)
     }
 
-    /// Sets what was read from a checkpoint.
+    /// Sets what was read from a checkpoint. The rate per group was read before, and has given turns to held groups too.
     pub fn set_generation_starts(
         &mut self,
         descriptor: &Descriptor,
@@ -72,6 +72,12 @@ impl Fifo {
         starts: Starts,
     ) {
         self.generations = Some(Box::new(Generations::new(descriptor, partition, starts)));
+        if self.group_rates.is_some() {
+            let ready: Vec<u32> = self.turns.iter().map(|(_, slot)| slot).collect();
+            for slot in ready {
+                self.reindex(slot, self.tracked.advanced_to(), false);
+            }
+        }
     }
 
     pub fn generation_of(&self, name: PackedName) -> u64 {
