@@ -240,10 +240,23 @@ async fn a_standard_queue_is_spread_and_gathered_again() -> anyhow::Result<()> {
     set("").await?;
     assert_eq!(world.attribute(&queue, hikyaku_spread()).await?, "");
     expect_code(set("33").await, "InvalidAttributeValue");
-    let fifo = world.by_group().await?;
-    let on_fifo = world.set_queue_attributes().queue_url(&fifo);
-    let refused = on_fifo.attributes(hikyaku_spread(), "2").send().await;
-    expect_code(refused, "InvalidAttributeName");
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded")]
+async fn a_fifo_queue_accepts_a_spread_only_with_the_scope_message_group() -> anyhow::Result<()> {
+    let world = World::new().await?;
+    let set_spread = async |queue: &str| {
+        let set = world.set_queue_attributes().queue_url(queue);
+        set.attributes(hikyaku_spread(), "2").send().await
+    };
+    let by_group = world.by_group().await?;
+    set_spread(&by_group).await?;
+    assert_eq!(world.attribute(&by_group, hikyaku_spread()).await?, "2");
+    let plain = world
+        .queue_with("plain.fifo", &[(FifoQueue, "true")])
+        .await?;
+    expect_code(set_spread(&plain).await, "InvalidAttributeValue");
     Ok(())
 }
 
