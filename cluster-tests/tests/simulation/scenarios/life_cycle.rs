@@ -22,7 +22,7 @@ const CRITICAL: &str = "admin_listener client_listener disk_watchdog elections f
 /// Without the jobs `tick`, `replay`, `redrive`, `delivery_turn` and `webhook`, which panic in the tests of their features.
 const RESTARTING: &str = "address_search announcement audit_log catalogue catalogue_cache catalogue_check catch_up \
     checkpoints clock_monitor connectivity credential_reload delivery_turns disk_monitor dissemination format_level full_disk \
-    group_bootstrap issuer_keys join_monitor key_monitor key_use leader_route long_polls memory_monitor metadata_leader outbox partition_leader \
+    group_bootstrap handovers issuer_keys join_monitor key_monitor key_use leader_route long_polls memory_monitor metadata_leader outbox partition_leader \
     peer_watch raft_group reconciler redrives relay repair replays replica_balancer rule_timers settings_sync \
     skip_reports snapshot_monitor spread_scaler stale_replica_check tenant_activity tenant_demand ticks time_notes time_series \
     two_voters undelivered_messages unknown_issuer_keys unreadable_monitor usage_reports usage_roll_up volume_monitor webhooks zone_monitor";
