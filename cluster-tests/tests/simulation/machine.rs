@@ -291,7 +291,11 @@ impl Machine {
     /// Runs the router's consumers, if this is the router of a run with random faults; never ends.
     async fn poll_on_router(&self, node: &Node) {
         match &self.site.router_polls {
-            Some(polls) if self.is_router() => polls.run(node, &self.site.tenants).await,
+            Some(polls) if self.is_router() => {
+                polls
+                    .run(node, &self.site.tenants, self.clocks.slept())
+                    .await;
+            }
             Some(_) | None => std::future::pending().await,
         }
     }

@@ -179,6 +179,11 @@ impl MachineClocks {
         showing.wall_off_ms
     }
 
+    /// How long this machine has slept, like all others.
+    pub fn slept(&self) -> &Slept {
+        &self.slept
+    }
+
     /// Stops the clocks.
     pub fn stop(&self, now: Duration) {
         self.lock().stopped_at.get_or_insert(now);

@@ -16,6 +16,7 @@ use hikyaku_metadata::{Feature, GroupKey, QueueRecord};
 use hikyaku_queue::{MessageId, MessageOptions, PartitionId};
 use tokio::time::{sleep, timeout};
 
+use super::ports::Slept;
 use super::receive_path::ReceivePath;
 use super::tenants::{self, Load, Queue, TENANT_A, TENANT_B, Tenants};
 
@@ -46,6 +47,7 @@ struct CancellingClient<'a> {
     polls: &'a RouterPolls,
     router: &'a Node,
     queue: &'a QueueRecord,
+    slept: &'a Slept,
     /// By body.
     undelivered: BTreeMap<Vec<u8>, SentMessage>,
 }
@@ -53,6 +55,8 @@ struct CancellingClient<'a> {
 #[derive(Debug)]
 struct SentMessage {
     began: Duration,
+    /// How long the machines had slept before. A later sleep may outlast the visibility timeout.
+    slept_before: Duration,
     /// Earlier format levels cannot undo a receive that was retried at a new leader.
     can_undo: bool,
     is_acknowledged: bool,
@@ -70,7 +74,7 @@ impl RouterPolls {
     }
 
     /// Makes requests while the tenants send; never ends.
-    pub async fn run(&self, router: &Node, tenants: &Tenants) {
+    pub async fn run(&self, router: &Node, tenants: &Tenants, slept: &Slept) {
         let idle = async {
             let queue = open_under_load(router, tenants, IDLE_QUEUE).await;
             join_all((0..IDLE_POLLS).map(|_| poll_idly(router, &queue))).await;
@@ -81,6 +85,7 @@ impl RouterPolls {
                 polls: self,
                 router,
                 queue: &queue,
+                slept,
                 undelivered: BTreeMap::new(),
             };
             join(
@@ -133,6 +138,7 @@ impl CancellingClient<'_> {
             .formats()
             .supports(Feature::UndoReceive);
         let began = now();
+        let slept_before = self.slept.total();
         let began_ms = began.as_millis() as u64;
         let message = message(began_ms);
         let body = message.body.to_vec();
@@ -151,6 +157,7 @@ impl CancellingClient<'_> {
             body,
             SentMessage {
                 began,
+                slept_before,
                 can_undo,
                 is_acknowledged,
                 is_receive_cancelled,
@@ -177,7 +184,8 @@ impl CancellingClient<'_> {
 
     fn check_first_delivery(&self, sent: &SentMessage, delivery: &Received) {
         let path = self.polls.path();
-        if !sent.can_undo || path.was_broken_since(self.router.id(), sent.began) {
+        let has_slept = self.slept.total() > sent.slept_before;
+        if !sent.can_undo || has_slept || path.was_broken_since(self.router.id(), sent.began) {
             return;
         }
         assert_eq!(
