@@ -209,7 +209,13 @@ impl Partition {
                     .options
                     .ttl_seconds
                     .map(|seconds| u64::from(seconds) * 1_000);
-                past.state.expires_at_ms = ttl_ms.map(|ttl_ms| day_ms.saturating_add(ttl_ms));
+                // As in `Slice::accept_due`, an outage does not extend the time to live.
+                let overdue_ms = self.applied.now.saturating_sub(message.tracked.visible_at);
+                let target = self.descriptor(transfer.target);
+                let delay_end_ms = day_ms
+                    .saturating_sub(overdue_ms)
+                    .saturating_add(target.map_or(0, |descriptor| descriptor.delay_ms));
+                past.state.expires_at_ms = ttl_ms.map(|ttl_ms| delay_end_ms.saturating_add(ttl_ms));
             }
             Arrival::DeadLetter(source) => {
                 let before = message.transferred;
