@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use hikyaku_queue::{
     Command, DeduplicationScope, Deliver, Feature, FormatLevel, GroupFilter, HandoverQuery,
-    MessageState, Operation, PartitionId, Past, QueueKind, Remainder, Reply, Split,
+    MessageState, Operation, PartitionId, Past, QueueKind, Remainder, Reply, SendMessage, Split,
     message_group_partition,
 };
 
-use crate::support::{QUEUE, Queue, descriptor, grouped};
+use crate::options::{DROP, LONG_DELAYS, with};
+use crate::support::{QUEUE, Queue, SECOND, descriptor, grouped};
 
 /// The partition under test, and another one.
 pub const HERE: PartitionId = PartitionId(3);
@@ -94,6 +95,21 @@ fn a_receive_stops_at_the_first_held_message_of_a_group_that_has_returned() {
 }
 
 #[test]
+fn a_former_generation_that_returns_with_other_partitions_holds_other_groups() {
+    let mut queue = on(&[HERE], FormatLevel::LATEST);
+    move_to(&mut queue, &[HERE]);
+    queue.send_to(0, &groups_there().next().unwrap(), "late");
+    assert!(queue.partition.has_candidate(QUEUE, 0));
+    queue.put(0, |descriptor| {
+        let mut formers = descriptor.former_spreads();
+        formers[0].partitions = vec![HERE, THERE];
+        descriptor.set_former_spreads(formers);
+    });
+    queue.reopen();
+    assert!(!queue.partition.has_candidate(QUEUE, 0));
+}
+
+#[test]
 fn a_bitmap_has_every_remaining_group_and_other_ones_with_each_salt() {
     let mut queue = on(&[HERE], FormatLevel::LATEST);
     let mut groups = groups_there();
@@ -175,6 +191,26 @@ fn a_purge_drops_the_messages_that_were_forwarded_before_it() {
         Vec::from_iter(received.iter().map(|message| message.name.ordinal)),
         [1]
     );
+}
+
+#[test]
+fn the_time_to_live_of_a_forwarded_message_starts_when_its_delays_end() {
+    let mut queue = on(&[HERE], FormatLevel::LATEST);
+    for (tag, value) in [DROP, LONG_DELAYS] {
+        queue.set_option(0, tag, Some(value));
+    }
+    queue.put(0, |descriptor| descriptor.delay_ms = SECOND);
+    let message = SendMessage {
+        message_group: groups_there().next(),
+        ..with("late", 0, Some(4), Some(6 * SECOND))
+    };
+    queue.send_messages(0, vec![message]);
+    move_to(&mut queue, &[HERE, THERE]);
+    queue.run_timers(30 * SECOND);
+    let outboxes = queue.partition.outboxes();
+    let (_, item, _) = outboxes.ends().next().unwrap();
+    let past = &outboxes.forwarded(item).unwrap().past;
+    assert_eq!(past.state.expires_at_ms, Some((6 + 1 + 4) * SECOND));
 }
 
 #[test]

@@ -48,7 +48,7 @@ impl Fifo {
         let begun = starts.partition_point(|(start, _)| *start <= oldest);
         starts.drain(..begun.saturating_sub(1));
         let generations = Generations::new(arrived.descriptor, arrived.partition, starts);
-        let holds_others = !filters(&awaited_before).eq(filters(&generations.awaited));
+        let holds_others = !holds(&awaited_before).eq(holds(&generations.awaited));
         self.generations = Some(Box::new(generations));
         if holds_others {
             let heads: Vec<(PackedName, u32)> = self.oldest.iter().collect();
@@ -163,7 +163,7 @@ impl Fifo {
     /// Estimated memory of the generations, in bytes.
     pub(super) fn generation_bytes(&self) -> usize {
         self.generations.as_ref().map_or(0, |generations| {
-            let filters = filters(&generations.awaited).map(|(_, filter)| match filter {
+            let filters = holds(&generations.awaited).map(|(_, _, filter)| match filter {
                 GroupFilter::All => 0,
                 GroupFilter::Listed(fingerprints) => size_of_val(&**fingerprints),
                 GroupFilter::Bitmap { bytes, .. } => bytes.len(),
@@ -174,8 +174,10 @@ impl Fifo {
     }
 }
 
-fn filters(formers: &[FormerSpread]) -> impl Iterator<Item = (u64, &GroupFilter)> {
-    formers
-        .iter()
-        .map(|former| (former.generation, &former.remainder.groups))
+/// What decides which groups are held. After a loss of metadata, a generation can return with other partitions.
+fn holds(formers: &[FormerSpread]) -> impl Iterator<Item = (u64, &[PartitionId], &GroupFilter)> {
+    formers.iter().map(|former| {
+        let partitions = former.partitions.as_slice();
+        (former.generation, partitions, &former.remainder.groups)
+    })
 }
