@@ -90,7 +90,7 @@ impl LevelRaiser {
             Ok(attempt) if is_overdue && !attempt.blockers.is_empty() => {
                 let nodes = attempt.blockers.into_iter().map(|member| member.address);
                 let detail = format!(
-                    "no queue is created until encryption is enabled, which needs a response from {}",
+                    "no queue is created until encryption is enabled, which needs these nodes to respond and to run this release: {}",
                     nodes.collect::<Vec<_>>().join(", ")
                 );
                 view.conditions
