@@ -55,7 +55,7 @@ struct CancellingClient<'a> {
 #[derive(Debug)]
 struct SentMessage {
     began: Duration,
-    /// How long the machines had slept before. A later sleep may outlast the visibility timeout.
+    /// How long the machines had slept before. A later sleep may outlast the time in which a receive can be undone.
     slept_before: Duration,
     /// Earlier format levels cannot undo a receive that was retried at a new leader.
     can_undo: bool,
