@@ -5,6 +5,9 @@ use std::fmt;
 /// How many digits an account id has.
 const ACCOUNT_DIGITS: usize = 12;
 
+/// See [`AccountId::none`].
+const NO_ACCOUNT: &str = "anonymous";
+
 /// The fields of `arn:aws:<service>:<region>:<account>:<resource>`. Each service validates them for its resources.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Arn<'a> {
@@ -85,7 +88,12 @@ impl AccountId {
 
     /// What stands for an account where there is none. It is no account: nothing can belong to it.
     pub(crate) fn none() -> Self {
-        Self("anonymous".to_owned())
+        Self(NO_ACCOUNT.to_owned())
+    }
+
+    /// Whether it is [`Self::none`].
+    pub(crate) fn is_none(&self) -> bool {
+        self.0 == NO_ACCOUNT
     }
 
     /// Stands for an account that no policy names.

@@ -138,7 +138,7 @@ impl Principal {
     /// Whether nothing was signed.
     #[must_use]
     pub fn is_anonymous(&self) -> bool {
-        self.account == AccountId::none() && !self.is_service()
+        self.account.is_none() && !self.is_service()
     }
 
     /// The account.

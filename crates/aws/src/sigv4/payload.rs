@@ -5,6 +5,8 @@
 //! it. S3 has such modes and SQS has none. The modes are an enum, matched without a catch-all arm: a
 //! handler that accepted an unlisted mode was MinIO's vulnerability GHSA-9c4q-hq6p-c237.
 
+use std::borrow::Cow;
+
 use super::head::RequestHead;
 use super::query::Query;
 use super::refusal::{PayloadMode, Refusal};
@@ -54,8 +56,8 @@ pub(super) fn declared(head: &RequestHead<'_>, query: &Query<'_>) -> Result<Decl
     if STREAMING_HEADERS.iter().any(|name| head.has(name)) {
         return Err(Refusal::Payload(PayloadMode::StreamingTrailer));
     }
-    let in_header = head.only_text(HEADER)?.map(str::to_owned);
-    let in_query = query.value("X-Amz-Content-Sha256")?;
+    let in_header = head.only_text(HEADER)?.map(Cow::Borrowed);
+    let in_query = query.value("X-Amz-Content-Sha256")?.map(Cow::Owned);
     let text = match (in_header, in_query) {
         (None, None) => return Ok(DeclaredHash::Absent),
         (Some(text), None) | (None, Some(text)) => text,

@@ -4,6 +4,8 @@
 //! SignedHeaders=a;b, Signature=<hex>`, with `X-Amz-Date` and `X-Amz-Security-Token` as headers; or
 //! presigned, all of it as `X-Amz-*` in the query, with `X-Amz-Expires`.
 
+use std::borrow::Cow;
+
 use zeroize::Zeroizing;
 
 use super::head::RequestHead;
@@ -44,20 +46,22 @@ const V2_PARAMETERS: [&str; 4] = [
 ];
 
 /// A signature as it was presented, its parts well-formed.
-pub(super) struct Presented {
+pub(super) struct Presented<'a> {
     pub(super) access_key_id: String,
     pub(super) scope: Scope,
     pub(super) timestamp: Timestamp,
+    /// The text of the timestamp.
+    date: Cow<'a, str>,
     /// Names in lower case, separated by semicolons.
-    pub(super) signed_headers: String,
+    pub(super) signed_headers: Cow<'a, str>,
     pub(super) signature: [u8; 32],
     pub(super) session_token: Option<Zeroizing<String>>,
     /// How long a presigned request lives, in seconds.
     expires_s: Option<u32>,
 }
 
-impl Presented {
-    pub(super) fn read(head: &RequestHead<'_>, query: &Query<'_>) -> Result<Self, Refusal> {
+impl<'a> Presented<'a> {
+    pub(super) fn read(head: &RequestHead<'a>, query: &Query<'_>) -> Result<Self, Refusal> {
         let authorization = head.only_text("authorization")?;
         let v4 = V4_PARAMETERS.iter().any(|name| query.resembles(name));
         let v2 = V2_PARAMETERS.iter().any(|name| query.resembles(name));
@@ -70,7 +74,7 @@ impl Presented {
         }
     }
 
-    fn from_header(text: &str, head: &RequestHead<'_>) -> Result<Self, Refusal> {
+    fn from_header(text: &'a str, head: &RequestHead<'a>) -> Result<Self, Refusal> {
         let (algorithm, parameters) = text.split_once(' ').unwrap_or((text, ""));
         check_scheme(algorithm)?;
         let mut parts = Parts::default();
@@ -85,11 +89,11 @@ impl Presented {
                 "Signature" => &mut parts.signature,
                 _ => return Err(Refusal::Malformed("Authorization")),
             };
-            if place.replace(value.to_owned()).is_some() {
+            if place.replace(Cow::Borrowed(value)).is_some() {
                 return Err(Refusal::Malformed("Authorization"));
             }
         }
-        parts.date = head.only_text("x-amz-date")?.map(str::to_owned);
+        parts.date = head.only_text("x-amz-date")?.map(Cow::Borrowed);
         let token = head.only_text("x-amz-security-token")?;
         parts.session_token = token.map(|token| Zeroizing::new(token.to_owned()));
         parts.assemble(None)
@@ -104,10 +108,10 @@ impl Presented {
         let expires = query.value("X-Amz-Expires")?;
         let expires = expires.ok_or(Refusal::Missing("X-Amz-Expires"))?;
         let parts = Parts {
-            credential: query.value("X-Amz-Credential")?,
-            signed_headers: query.value("X-Amz-SignedHeaders")?,
-            signature: query.value(SIGNATURE_PARAMETER)?,
-            date: query.value("X-Amz-Date")?,
+            credential: query.value("X-Amz-Credential")?.map(Cow::Owned),
+            signed_headers: query.value("X-Amz-SignedHeaders")?.map(Cow::Owned),
+            signature: query.value(SIGNATURE_PARAMETER)?.map(Cow::Owned),
+            date: query.value("X-Amz-Date")?.map(Cow::Owned),
             session_token: query.value("X-Amz-Security-Token")?.map(Zeroizing::new),
         };
         parts.assemble(Some(parse_expires(&expires)?))
@@ -147,10 +151,11 @@ impl Presented {
             region,
             service,
         } = &self.scope;
-        let timestamp = self.timestamp.to_string();
-        if timestamp.get(..8) != Some(day) {
-            let day = day.clone();
-            return Err(Refusal::ScopeDay { day, timestamp });
+        if self.date.get(..8) != Some(day) {
+            return Err(Refusal::ScopeDay {
+                day: day.clone(),
+                timestamp: self.timestamp.to_string(),
+            });
         }
         if !is_region(region) || policy.region.is_some_and(|only| only != region) {
             return Err(Refusal::ScopeRegion);
@@ -164,16 +169,16 @@ impl Presented {
 
 /// The parts of a signature, as texts.
 #[derive(Default)]
-struct Parts {
-    credential: Option<String>,
-    signed_headers: Option<String>,
-    signature: Option<String>,
-    date: Option<String>,
+struct Parts<'a> {
+    credential: Option<Cow<'a, str>>,
+    signed_headers: Option<Cow<'a, str>>,
+    signature: Option<Cow<'a, str>>,
+    date: Option<Cow<'a, str>>,
     session_token: Option<Zeroizing<String>>,
 }
 
-impl Parts {
-    fn assemble(self, expires_s: Option<u32>) -> Result<Presented, Refusal> {
+impl<'a> Parts<'a> {
+    fn assemble(self, expires_s: Option<u32>) -> Result<Presented<'a>, Refusal> {
         let credential = self.credential.ok_or(Refusal::Missing("Credential"))?;
         let signed_headers = self
             .signed_headers
@@ -185,6 +190,7 @@ impl Parts {
             access_key_id,
             scope,
             timestamp: Timestamp::parse(&date).ok_or(Refusal::Malformed("X-Amz-Date"))?,
+            date,
             signed_headers,
             signature: hex::parse_32(&signature).ok_or(Refusal::Malformed("Signature"))?,
             session_token: self.session_token,
@@ -194,8 +200,16 @@ impl Parts {
 }
 
 fn parse_credential(text: &str) -> Result<(String, Scope), Refusal> {
-    let parts: Vec<&str> = text.split('/').collect();
-    let [id, day, region, service, terminator] = parts[..] else {
+    let mut parts = text.split('/');
+    let [
+        Some(id),
+        Some(day),
+        Some(region),
+        Some(service),
+        Some(terminator),
+        None,
+    ] = std::array::from_fn(|_| parts.next())
+    else {
         return Err(Refusal::Malformed("Credential"));
     };
     let is_day = day.len() == 8 && day.bytes().all(|byte| byte.is_ascii_digit());

@@ -25,32 +25,41 @@ pub(super) fn signed_headers<'a>(
     head: &RequestHead<'a>,
     names: &'a str,
 ) -> Result<Vec<SignedHeader<'a>>, Refusal> {
-    let names: Vec<&str> = names.split(';').collect();
-    let ordered = names.windows(2).all(|two| two[0] < two[1]);
-    let is_name = |name: &&str| !name.is_empty() && !name.bytes().any(|b| b.is_ascii_uppercase());
-    if !ordered || !names.iter().all(is_name) {
-        return Err(Refusal::Malformed("SignedHeaders"));
+    // A valid list has no more names than the request has headers.
+    let mut signed: Vec<SignedHeader<'a>> = Vec::with_capacity(head.headers.len());
+    for name in names.split(';') {
+        let is_name = !name.is_empty() && !name.bytes().any(|byte| byte.is_ascii_uppercase());
+        if !is_name || signed.last().is_some_and(|(previous, _)| *previous >= name) {
+            return Err(Refusal::Malformed("SignedHeaders"));
+        }
+        signed.push((name, &[]));
     }
-    check_unsigned(head, &names)?;
-    if !names.contains(&"host") {
+    check_unsigned(head, &signed)?;
+    if !is_signed(&signed, "host") {
         return Err(Refusal::UnsignedHeader("host".to_owned()));
     }
-    let value_of = |name: &'a str| {
-        let value = head.only(name)?;
-        let value = value.ok_or_else(|| Refusal::AbsentHeader(name.to_owned()))?;
-        Ok((name, value))
-    };
-    names.into_iter().map(value_of).collect()
+    for (name, value) in &mut signed {
+        *value = head
+            .only(name)?
+            .ok_or_else(|| Refusal::AbsentHeader((*name).to_owned()))?;
+    }
+    Ok(signed)
+}
+
+fn is_signed(signed: &[SignedHeader<'_>], name: &str) -> bool {
+    signed
+        .binary_search_by_key(&name, |(other, _)| other)
+        .is_ok()
 }
 
 /// Checks that no header is unsigned that must be signed.
-fn check_unsigned(head: &RequestHead<'_>, signed: &[&str]) -> Result<(), Refusal> {
+fn check_unsigned(head: &RequestHead<'_>, signed: &[SignedHeader<'_>]) -> Result<(), Refusal> {
     for (name, _) in head.headers {
         let mut name = Cow::Borrowed(*name);
         if name.bytes().any(|byte| byte.is_ascii_uppercase()) {
             name.to_mut().make_ascii_lowercase();
         }
-        if signed.binary_search(&&*name).is_ok() {
+        if is_signed(signed, &name) {
             continue;
         }
         let may_be_unsigned = match &*name {
