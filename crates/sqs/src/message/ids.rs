@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::fmt::Write as _;
 
-use sha2::{Digest, Sha256};
+use ring::digest::{SHA256, digest};
 
 use crate::error::SqsError;
 
@@ -44,7 +44,8 @@ impl<'a> DeduplicationId<'a> {
     #[must_use]
     pub fn of_body(body: &str) -> Self {
         let mut hex = String::with_capacity(64);
-        for byte in Sha256::digest(body.as_bytes()) {
+        // On processors without SHA instructions, `ring` uses vector instructions and `sha2` does not.
+        for byte in digest(&SHA256, body.as_bytes()).as_ref() {
             write!(hex, "{byte:02x}").expect("a String takes every character");
         }
         Self(Cow::Owned(hex))
