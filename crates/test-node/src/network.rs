@@ -48,6 +48,7 @@ struct Hub {
     /// By sender and receiver.
     states: BTreeMap<Link, LinkState>,
     carried: BTreeMap<Link, u64>,
+    packets: u64,
     /// The link breaks when it has carried so many bytes more.
     breaks_after: BTreeMap<Link, u64>,
     /// The open connections, by the nodes that opened and accepted them.
@@ -105,6 +106,11 @@ impl Wires {
         self.hub().carried.get(&(from, to)).copied().unwrap_or(0)
     }
 
+    /// The packets that all links have carried. A packet has what was written since the last one, up to 16 KiB.
+    pub fn packets(&self) -> u64 {
+        self.hub().packets
+    }
+
     /// Breaks the connection over which `from` sends the byte that comes after so many others, once.
     pub fn break_after(&self, from: u64, to: u64, bytes: u64) {
         self.hub().breaks_after.insert((from, to), bytes);
@@ -150,6 +156,7 @@ impl Wires {
     fn carry(&self, link: Link, bytes: u64) -> bool {
         let mut hub = self.hub();
         *hub.carried.entry(link).or_default() += bytes;
+        hub.packets += 1;
         match hub.breaks_after.get_mut(&link) {
             Some(left) if *left <= bytes => {
                 hub.breaks_after.remove(&link);

@@ -6,6 +6,7 @@
 #![expect(clippy::unwrap_used, reason = "a refused unwrap is how a test fails")]
 
 mod batches;
+mod call_work;
 mod connections;
 mod events;
 #[expect(dead_code, reason = "the other tests use the rest")]

@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use hikyaku_delivery::Delivery;
 use hikyaku_storage::SimDisk;
-use stats_alloc::{INSTRUMENTED_SYSTEM, StatsAlloc};
+use stats_alloc::{INSTRUMENTED_SYSTEM, Stats, StatsAlloc};
 
 #[global_allocator]
 static ALLOCATOR: &StatsAlloc<System> = &INSTRUMENTED_SYSTEM;
@@ -30,6 +30,15 @@ pub struct Peaks {
     pub unbounded_job_bytes: usize,
 }
 
+/// What spawned tasks have done. The test's own future is no such task, so the work of its clients is left out.
+#[derive(Clone, Copy, Default)]
+pub struct TaskWork {
+    pub polls: usize,
+    pub allocations: usize,
+    /// Without the growth of the disks.
+    pub allocated_bytes: usize,
+}
+
 type Disks = Vec<Arc<SimDisk>>;
 
 thread_local! {
@@ -39,7 +48,9 @@ thread_local! {
     static POLL: Cell<(usize, usize)> = Cell::default();
     static DISK_BEFORE: Cell<usize> = Cell::default();
     static OFF_THREAD_DEPTH: Cell<usize> = Cell::default();
- static ALLOCATED_BEFORE_JOB: Cell<usize> = Cell::default();
+    static ALLOCATED_BEFORE_JOB: Cell<usize> = Cell::default();
+    static STATS_BEFORE_POLL: Cell<Stats> = Cell::default();
+    static TASK_WORK: Cell<TaskWork> = Cell::default();
 }
 
 /// Runs a test on a paused clock, with the meter attached to each poll of a task.
@@ -59,6 +70,7 @@ pub fn run(test: impl Future<Output = ()>) {
     builder.on_before_task_poll(|_| {
         DISK_BEFORE.set(disk_bytes());
         POLL.set((0, total_steps()));
+        STATS_BEFORE_POLL.set(ALLOCATOR.stats());
     });
     builder.on_after_task_poll(|_| after_poll());
     builder.build().unwrap().block_on(test);
@@ -84,6 +96,11 @@ pub fn allocations() -> usize {
 
 pub fn take_peaks() -> Peaks {
     PEAKS.take()
+}
+
+/// The work since the last call.
+pub fn take_task_work() -> TaskWork {
+    TASK_WORK.take()
 }
 
 fn disk_bytes() -> usize {
@@ -129,7 +146,18 @@ fn count_job(begins: bool) {
     }
 }
 
+fn count_task_work() {
+    let stats = ALLOCATOR.stats() - STATS_BEFORE_POLL.get();
+    let disk_growth = disk_bytes().saturating_sub(DISK_BEFORE.get());
+    let mut work = TASK_WORK.get();
+    work.polls += 1;
+    work.allocations += stats.allocations + stats.reallocations;
+    work.allocated_bytes += stats.bytes_allocated.saturating_sub(disk_growth);
+    TASK_WORK.set(work);
+}
+
 fn after_poll() {
+    count_task_work();
     count_steps();
     let reserved = SERVER.with_borrow(|server| {
         server.as_ref().map_or(0, |(_, delivery)| {

@@ -91,6 +91,10 @@ impl Endpoint {
         Self(TestServer::in_front_of(node, setup))
     }
 
+    pub fn connect(&self) -> DuplexStream {
+        self.0.connect()
+    }
+
     /// Writes a request to a new connection.
     async fn begin(&self, request: &[u8]) -> DuplexStream {
         let mut connection = self.0.connect();
