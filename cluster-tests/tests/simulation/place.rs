@@ -92,8 +92,10 @@ pub struct Place {
     /// When `BootClocks` has restarted all nodes.
     booted_at: Option<Duration>,
     /// Whether a group may have stopped again before its log had the correction of the clocks. Log time need not count that
-    /// second outage. With fewer than three replicas, any later end of a process can cause it.
+    /// second outage. With fewer than three replicas, any later end of a process can cause it. With three, two ends during the hold can.
     may_skip_second_outage: bool,
+    /// The nodes whose process has ended between that restart and the end of its hold.
+    killed_during_hold: BTreeSet<&'static str>,
     /// Whether `MajorityDamage` has affected a majority since this was last asked.
     has_new_damage: bool,
     /// The disks that hang, by server.
@@ -129,6 +131,7 @@ impl Place {
             boot_ahead_ms: 0,
             booted_at: None,
             may_skip_second_outage: false,
+            killed_during_hold: BTreeSet::new(),
             has_new_damage: false,
             hangs: BTreeMap::new(),
             failed_disks: BTreeSet::new(),
@@ -467,8 +470,16 @@ impl Place {
         // A router does not keep the cluster's time.
         if !self.machines[server].is_router() {
             self.memory.killed(server, now);
-            self.may_skip_second_outage |= self.site.topology.replication < 3
-                && self.booted_at.is_some_and(|booted_at| booted_at < now);
+            if self.booted_at.is_some_and(|booted_at| booted_at < now) {
+                if now < self.slept.counted_from() {
+                    self.killed_during_hold.insert(server);
+                }
+                if self.killed_during_hold.len() > 1 {
+                    self.slept.set_may_have_interrupted_hold();
+                    self.may_skip_second_outage = true;
+                }
+                self.may_skip_second_outage |= self.site.topology.replication < 3;
+            }
         }
         let at_us = now.as_micros() as u64;
         self.gone.push(Mark::NodeGone { at_us });

@@ -2,6 +2,8 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
+use std::sync::atomic::AtomicBool;
+use std::sync::atomic::Ordering::Relaxed;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -89,6 +91,7 @@ pub struct Slept {
     total: Arc<Mutex<Duration>>,
     counted_from: Arc<Mutex<Duration>>,
     needs_recovery_during_hold: Arc<Mutex<bool>>,
+    may_have_interrupted_hold: Arc<AtomicBool>,
 }
 
 impl Slept {
@@ -119,6 +122,16 @@ impl Slept {
             .needs_recovery_during_hold
             .lock()
             .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records that a second outage may have interrupted the hold of the apparent one.
+    pub fn set_may_have_interrupted_hold(&self) {
+        self.may_have_interrupted_hold.store(true, Relaxed);
+    }
+
+    /// Whether that has happened, with or without a recovery.
+    pub fn may_have_interrupted_hold(&self) -> bool {
+        self.may_have_interrupted_hold.load(Relaxed) || self.needs_recovery_during_hold()
     }
 
     /// From when timers certainly run. It is zero without an apparent outage.

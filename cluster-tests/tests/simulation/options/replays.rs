@@ -73,6 +73,14 @@ impl History {
         sent_ms[0]..=sent_ms[sent_ms.len() - 1]
     }
 
+    /// The numbers of the messages whose timestamps are before a time, from the last to the first.
+    fn latest_before(&self, time_ms: u64) -> impl Iterator<Item = usize> {
+        let originals = self.originals.iter().rev();
+        originals
+            .filter(move |(_, original)| original.number("SentTimestamp") < time_ms)
+            .map(|(number, _)| *number)
+    }
+
     /// Starts the replay of the period from one message to another. A queue is replayed only once.
     pub async fn start_replay(&self, client: &mut Client, bounds: (usize, usize), rate: u32) {
         let period = self.period(bounds);
@@ -115,15 +123,21 @@ impl History {
             }
             sleep(POLL).await;
         };
-        if client.slept.needs_recovery_during_hold() {
-            // A long second outage has interrupted a hold, so the messages of that hold have left their timestamps' period.
+        if client.slept.may_have_interrupted_hold() {
+            // After a second outage, the messages of the hold may have left their timestamps' period.
             assert_eq!(replay.status, ReplayStatus::Completed, "{replay:?}");
             return replay.copied as usize;
         }
         let period = self.period(bounds);
         let originals = self.originals.iter();
         let originals = originals.filter(|(_, it)| period.contains(&it.number("SentTimestamp")));
-        let numbers: Vec<usize> = originals.map(|(number, _)| *number).collect();
+        let mut numbers: Vec<usize> = originals.map(|(number, _)| *number).collect();
+        if !client.slept.counted_from().is_zero() {
+            // During a hold, the real time of the last messages before the period may lie in it.
+            let surplus = (replay.copied as usize).saturating_sub(numbers.len());
+            numbers.extend(self.latest_before(*period.start()).take(surplus));
+            numbers.sort_unstable();
+        }
         let sent_ms = self
             .originals
             .values()
