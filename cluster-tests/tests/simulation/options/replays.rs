@@ -27,8 +27,8 @@ const BATCH: usize = 4;
 /// Between two checks of a replay's progress, and two receives.
 const POLL: Duration = Duration::from_millis(500);
 
-/// Only a wrong clock makes the times of two groups differ by more than this.
-const CLOCK_ERROR_MS_MIN: u64 = 10_000;
+/// Clocks that show a longer outage begin a hold.
+const SHORT_OUTAGE_MS_MAX: u64 = 900_000;
 
 /// A FIFO queue with a history.
 #[derive(Clone)]
@@ -127,17 +127,16 @@ impl History {
             sleep(POLL).await;
         };
         let period = self.period(bounds);
-        // A replay's period ends at its start. With a wrong clock and no majority of clocks, that start can be long before the sends.
-        let has_wrong_start = replay.started_ms + CLOCK_ERROR_MS_MIN < *period.end();
         // After a second outage, the messages of the hold may have left their timestamps' period.
-        if has_wrong_start || client.slept.may_have_interrupted_hold() {
+        if client.slept.may_have_interrupted_hold() {
             assert_eq!(replay.status, ReplayStatus::Completed, "{replay:?}");
             return replay.copied as usize;
         }
         let originals = self.originals.iter();
         let originals = originals.filter(|(_, it)| period.contains(&it.number("SentTimestamp")));
         let mut numbers: Vec<usize> = originals.map(|(number, _)| *number).collect();
-        if !client.slept.counted_from().is_zero() {
+        let has_wrong_start = replay.started_ms > period.end() + SHORT_OUTAGE_MS_MAX;
+        if has_wrong_start && !client.slept.counted_from().is_zero() {
             // During a hold, the real time of the last messages before the period may lie in it.
             let surplus = (replay.copied as usize).saturating_sub(numbers.len());
             numbers.extend(self.latest_before(*period.start()).take(surplus));

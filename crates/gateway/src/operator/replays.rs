@@ -45,7 +45,8 @@ pub(super) async fn start(
         id: SubscriptionId(draw_uuid(call.node.entropy())),
         started_ms: now_ms,
         from_ms: start_of_period(&request, &source, now_ms)?,
-        until_ms: request.until_ms.filter(|it| *it < now_ms),
+        // An end that this node's clock has not reached may have passed in the cluster.
+        until_ms: request.until_ms,
         target: Some(target.descriptor.id),
         rate: request.rate.map(Into::into),
         is_cancelled: false,
@@ -196,7 +197,7 @@ async fn describe(source: &QueueRecord, call: &Call<'_>) -> Result<ReplayDescrip
         destination: target.map(|it| it.name.clone()),
         started_ms: order.started_ms,
         from_ms: order.from_ms.max(first_ms.min(order.started_ms)),
-        until_ms: order.until_ms.unwrap_or(order.started_ms),
+        until_ms: order.until_ms.unwrap_or(u64::MAX).min(order.started_ms),
         rate: order.rate,
         copied: status.copied,
         remaining: status.remaining,
