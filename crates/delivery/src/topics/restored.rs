@@ -8,7 +8,7 @@ use hikyaku_sqs::message::stored::StoredMessage;
 use super::render::size_bytes;
 
 /// Returns the size and the group of a restored message or publication, and its body; `None` if that cannot be decoded.
-/// `redriven` has the partition and name of its latest redrive. It then gets the id that its consumers have seen.
+/// `redriven` has the partition and name of its latest redrive. It then gets the id and the deduplication id that its consumers see.
 pub fn describe(
     body: Vec<u8>,
     queue: &QueueRecord,
@@ -34,6 +34,9 @@ pub fn describe(
     };
     let id = message.id.redriven(partition, name);
     stored.id.0 = id.0;
+    if stored.deduplication_id.is_some() {
+        stored.deduplication_id = Some(stored.id.to_string().into());
+    }
     Some((SendMessage { id, ..message }, stored.encode()))
 }
 

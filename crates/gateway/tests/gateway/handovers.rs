@@ -362,7 +362,12 @@ async fn a_redrive_out_of_a_changing_queue_keeps_each_group_in_order_and_in_one_
         json!({ "SourceArn": arn_of(ALICE, QUEUE), "DestinationArn": arn_of(ALICE, DEAD) });
     owner.call("StartMessageMoveTask", redrive).await;
     sleep(Duration::from_secs(60)).await;
-    assert_groups(&owner.drain(DEAD).await, &["a", "b"]);
+    let redriven = owner.drain(DEAD).await;
+    assert_groups(&redriven, &["a", "b"]);
+    for message in &redriven {
+        let deduplication_id = &message["Attributes"]["MessageDeduplicationId"];
+        assert_eq!(*deduplication_id, message["MessageId"]);
+    }
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
