@@ -40,7 +40,7 @@ pub fn fifo_change(number: usize) -> Vec<(&'static str, String)> {
 #[derive(Clone, Copy)]
 pub(crate) struct Changes {
     /// A change of scope forgets the deduplication ids from before format level 25. Operators are told to let one deduplication
-    /// window pass after the finalization, which is longer than a run with an upgrade lasts.
+    /// window pass after the finalization, and a run with an upgrade does not wait that long.
     keeps_scope: bool,
 }
 
