@@ -6,7 +6,6 @@ use tokio::sync::watch;
 use tokio::time::timeout;
 
 use crate::client::Connection;
-use crate::plan::Plan;
 use crate::recorder::Target;
 
 const SCOPE: &str = "DeduplicationScope";
@@ -36,34 +35,10 @@ pub fn fifo_change(number: usize) -> Vec<(&'static str, String)> {
         .collect()
 }
 
-/// The changes that the owner makes in a run.
-#[derive(Clone, Copy)]
-pub(crate) struct Changes {
-    /// A change of scope forgets the deduplication ids from before format level 25. Operators are told to let one deduplication
-    /// window pass after the finalization, and a run with an upgrade does not wait that long.
-    keeps_scope: bool,
-}
-
-impl Changes {
-    pub(crate) fn of(plan: &Plan) -> Self {
-        Self {
-            keeps_scope: plan.upgrade.is_some(),
-        }
-    }
-
-    /// The attributes of the change with this number.
-    pub(crate) fn attributes(self, number: usize) -> Vec<(&'static str, String)> {
-        let mut attributes = fifo_change(number);
-        attributes.retain(|(name, _)| !self.keeps_scope || *name == SPREAD);
-        attributes
-    }
-}
-
 /// Makes a change after each `interval`, until `stop` is true.
 pub(crate) async fn change_spread(
     target: Target,
     mut connection: Connection,
-    changes: Changes,
     interval: Duration,
     mut stop: watch::Receiver<bool>,
 ) {
@@ -74,7 +49,7 @@ pub(crate) async fn change_spread(
     {
         // A failure does not matter: the next change follows soon.
         target
-            .set_attributes(&mut connection, &changes.attributes(number))
+            .set_attributes(&mut connection, &fifo_change(number))
             .await
             .ok();
         number += 1;

@@ -115,6 +115,7 @@ features! {
     23 PipelinedDeliveries: "A batch of an outbox can name the item that the queue must have taken before it, and 8,000 copies of a replay can wait instead of 4,000.",
     24 LoadPlacement: "The cluster chooses the partitions of a busy queue, topic or bus, and narrows it again when it is quiet.",
     25 FifoHandover: "A FIFO queue can change its partitions, and recognises repeated sends across a change of its `DeduplicationScope`.",
+    26 ConvertedIds: "A change of `DeduplicationScope` also keeps the deduplication ids from before level 25.",
 }
 
 impl FormatLevel {
@@ -158,6 +159,7 @@ impl FormatLevel {
             23 => Some("0.25.0"),
             24 => Some("0.27.0"),
             25 => Some("0.29.0"),
+            26 => Some("0.30.0"),
             _ => None,
         }
     }

@@ -5,7 +5,7 @@ use crate::descriptor::Descriptor;
 use crate::exact_limits::{EXACT_LIMITS, SPLIT_GROUPS};
 use crate::extensions::ExtensionTag;
 use crate::format::{Feature, FormatLevel};
-use crate::handover::WIDENING_DUE;
+use crate::handover::{KEEPS_ALL_IDS, WIDENING_DUE};
 
 /// Of a restored queue: whether it is still closed.
 const CLOSED: ExtensionTag = ExtensionTag::new(Feature::RestoreHolds, 50);
@@ -65,6 +65,7 @@ impl Descriptor {
                     EXACT_LIMITS,
                     SPLIT_GROUPS,
                     WIDENING_DUE,
+                    KEEPS_ALL_IDS,
                 ]
                 .contains(&tag)
         })

@@ -20,7 +20,7 @@ use crate::history::{History, Mark};
 use crate::plan::Rules;
 use crate::recorder::Recorder;
 use crate::session::{Session, millis};
-use crate::spread_changes::{Changes, change_spread};
+use crate::spread_changes::change_spread;
 use crate::workload::{Consumption, Dial, ReconnectingClient};
 
 /// A round ends after this time, or after [`ROUND_MESSAGES`].
@@ -99,7 +99,6 @@ impl Round {
                 clients.spawn(change_spread(
                     queue.target.clone(),
                     queue.connection(),
-                    Changes::of(session.plan),
                     SPREAD_INTERVAL,
                     stop,
                 ));

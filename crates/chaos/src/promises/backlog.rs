@@ -8,7 +8,7 @@ use hikyaku_client::SqsConnector;
 use super::context::{Context, PERIOD, Queue, retry};
 use super::inventory::Inventory;
 use crate::client::{Connection, Incoming};
-use crate::spread_changes::Changes;
+use crate::spread_changes::fifo_change;
 
 /// Messages are deleted above this backlog, and sent below twice as much.
 const SIZE: usize = 40;
@@ -93,12 +93,11 @@ impl Backlog {
             return;
         }
         let mut connection = Connection::signed(self.connector.client());
-        let changes = Changes::of(context.session.plan);
         let mut number = 0;
         let step = async || {
             // A failure does not matter, and earlier releases reject the change.
             connection
-                .set_attributes(&self.url, &changes.attributes(number))
+                .set_attributes(&self.url, &fifo_change(number))
                 .await
                 .ok();
             number += 1;

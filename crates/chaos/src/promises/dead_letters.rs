@@ -13,7 +13,7 @@ use tokio::time::sleep;
 use super::context::{Context, PERIOD, Queue, body, parse, retry};
 use crate::client::{CallError, Incoming, Wanted};
 use crate::report::Tally;
-use crate::spread_changes::Changes;
+use crate::spread_changes::fifo_change;
 
 const GROUPS: u64 = 5;
 
@@ -112,7 +112,7 @@ impl DeadLetters {
                     _ => &mut self.source,
                 };
                 // A failure does not matter, and earlier releases reject the change.
-                let change = Changes::of(context.session.plan).attributes(number);
+                let change = fifo_change(number);
                 queue
                     .connection
                     .set_attributes(&queue.url, &change)

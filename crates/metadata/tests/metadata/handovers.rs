@@ -100,6 +100,19 @@ fn nothing_changes_before_the_level_and_finalizing_narrows_a_queue_with_the_scop
 }
 
 #[test]
+fn a_change_of_scope_keeps_all_ids_from_its_level_on() {
+    for (level, keeps_all_ids) in [
+        (Feature::FifoHandover.level(), false),
+        (Feature::ConvertedIds.level(), true),
+    ] {
+        let mut cluster = with_queue(level, Attributes::default());
+        assert!(!descriptor(&cluster).keeps_all_ids());
+        cluster.set(1, QUEUE, scope(DeduplicationScope::MessageGroup));
+        assert_eq!(descriptor(&cluster).keeps_all_ids(), keeps_all_ids);
+    }
+}
+
+#[test]
 fn load_widens_only_a_queue_without_a_spread_of_its_own() {
     for (attributes, changes) in [(spread(0), 1), (spread(1), 0), (Attributes::default(), 0)] {
         let mut cluster = with_queue(FormatLevel::LATEST, attributes);

@@ -27,7 +27,10 @@ const FORMER_SPREADS: ExtensionTag = ExtensionTag::new(Feature::FifoHandover, 2)
 /// Marks a queue that was switched to high throughput while it had to keep its width.
 pub(crate) const WIDENING_DUE: ExtensionTag = ExtensionTag::new(Feature::FifoHandover, 3);
 
-const TAGS: [ExtensionTag; 3] = [GENERATION, FORMER_SPREADS, WIDENING_DUE];
+/// Marks a queue whose deduplication scope has changed under [`Feature::ConvertedIds`].
+pub(crate) const KEEPS_ALL_IDS: ExtensionTag = ExtensionTag::new(Feature::ConvertedIds, 1);
+
+const TAGS: [ExtensionTag; 4] = [GENERATION, FORMER_SPREADS, WIDENING_DUE, KEEPS_ALL_IDS];
 
 /// What a FIFO queue keeps for good once it has changed its spread.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -84,6 +87,19 @@ impl Descriptor {
     pub fn set_widening_due(&mut self, is_due: bool) {
         self.extensions
             .set(WIDENING_DUE, is_due.then(|| b"1".to_vec()));
+    }
+
+    /// Whether a change of scope also keeps the deduplication ids from before [`Feature::FifoHandover`].
+    ///
+    /// The descriptor says so, and not the partition's level, so that a partition whose level lags rejects the change until it can
+    /// keep the ids.
+    pub fn keeps_all_ids(&self) -> bool {
+        self.extensions.get(KEEPS_ALL_IDS).is_some()
+    }
+
+    /// See [`Self::keeps_all_ids`]. Requires [`Feature::ConvertedIds`].
+    pub fn keep_all_ids(&mut self) {
+        self.extensions.set(KEEPS_ALL_IDS, Some(b"1".to_vec()));
     }
 
     /// The partition that names the outboxes for a message group, and that keeps the group's dead letters. It never changes.

@@ -5,7 +5,8 @@
 //! they came. A changed window applies to them all.
 //!
 //! From [`crate::Feature::FifoHandover`] on, a FIFO slice keeps each id with its message group. So it recognises a repeated send
-//! after its scope has changed, without mistaking another group's message for one.
+//! after its scope has changed, without mistaking another group's message for one. An id from an earlier level and the scope
+//! `queue` has no recorded group, so that id matches in every group until its window ends.
 
 use std::sync::Arc;
 
@@ -28,6 +29,9 @@ pub(crate) struct First {
 /// The separators of an id and its group in a key, by scope. No id or group has a control character.
 const QUEUE_SEPARATOR: char = '\n';
 const GROUP_SEPARATOR: char = '\t';
+
+/// Stands for the group of an id that was remembered without its group.
+const UNKNOWN_GROUP: &str = "\0";
 
 /// A message of a FIFO queue, and the queue's current scope.
 #[derive(Clone, Copy)]
@@ -63,6 +67,24 @@ pub(crate) fn key(scope: DeduplicationScope, message_group: &str, id: &str) -> A
             [&length, ":", message_group, id].concat().into()
         }
     }
+}
+
+/// Converts a result of [`key`] to the form that names the scope of the send.
+fn key_with_group(scope: DeduplicationScope, key: &str) -> Option<String> {
+    let (message_group, id, separator) = match scope {
+        DeduplicationScope::Queue => (UNKNOWN_GROUP, key, QUEUE_SEPARATOR),
+        DeduplicationScope::MessageGroup => {
+            let (length, group_and_id) = key.split_once(':')?;
+            let (message_group, id) = group_and_id.split_at_checked(length.parse().ok()?)?;
+            (message_group, id, GROUP_SEPARATOR)
+        }
+    };
+    let sent = GroupedId {
+        scope,
+        message_group,
+        id,
+    };
+    Some(sent.key(separator))
 }
 
 /// See the module.
@@ -137,7 +159,13 @@ impl Deduplication {
             QUEUE_SEPARATOR => self.queue_keys,
             _ => self.group_keys,
         };
-        (keys > 0).then(|| self.first(&sent.key(separator)))?
+        if keys == 0 {
+            return None;
+        }
+        let key = sent.key(separator);
+        self.find(KeyHash::of(compared(&key)), |found| {
+            found == key || found.split_once(QUEUE_SEPARATOR) == Some((sent.id, UNKNOWN_GROUP))
+        })
     }
 
     fn first_without_group(&self, sent: GroupedId<'_>) -> Option<First> {
@@ -149,8 +177,10 @@ impl Deduplication {
         self.in_order.len() > self.queue_keys + self.group_keys
     }
 
-    /// Forgets the ids that were remembered without their groups. In another scope they could match other messages.
-    pub fn forget_keys_without_group(&mut self) {
+    /// Prepares the keys for the end of `scope`. In another scope, a result of [`key`] could match the wrong message.
+    ///
+    /// Such keys are converted if `keeps_all_ids`, and forgotten otherwise.
+    pub fn leave_scope(&mut self, scope: DeduplicationScope, keeps_all_ids: bool) {
         if !self.has_keys_without_group() {
             return;
         }
@@ -158,6 +188,8 @@ impl Deduplication {
         for (key, first) in before.in_order.iter() {
             if key.contains([QUEUE_SEPARATOR, GROUP_SEPARATOR]) {
                 self.remember(Arc::clone(key), *first);
+            } else if keeps_all_ids && let Some(converted) = key_with_group(scope, key) {
+                self.remember(converted.into(), *first);
             }
         }
     }

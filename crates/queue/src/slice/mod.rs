@@ -299,7 +299,7 @@ impl Slice {
             } = &self.descriptor;
             fifo.configure(*delay_ms, &paused.message_groups, now);
             if let QueueKind::Fifo { dedup_scope } = kind {
-                fifo.set_scope(dedup_scope);
+                fifo.set_scope(dedup_scope, self.descriptor.keeps_all_ids());
             }
         }
         self.apply_options(now, outage);

@@ -9,7 +9,7 @@ use hikyaku_queue::{
 };
 
 use crate::options::{DROP, LONG_DELAYS, with};
-use crate::support::{QUEUE, Queue, SECOND, descriptor, grouped};
+use crate::support::{FIFO, QUEUE, Queue, SECOND, descriptor, grouped};
 
 /// The partition under test, and another one.
 pub const HERE: PartitionId = PartitionId(3);
@@ -137,17 +137,80 @@ fn a_bitmap_has_every_remaining_group_and_other_ones_with_each_salt() {
 }
 
 #[test]
-fn an_id_from_before_the_level_is_recognised_until_the_scope_changes() {
+fn level_25_recognises_an_earlier_id_until_the_scope_changes() {
     let mut queue = on(&[HERE], FormatLevel(Feature::FifoHandover.level().0 - 1));
     queue.send_to(0, "g", "old");
-    queue.set_level_and_day(0, FormatLevel::LATEST, 0);
+    queue.set_level_and_day(0, Feature::FifoHandover.level(), 0);
     queue.send_to(0, "g", "new");
     assert!(queue.send_to(0, "g", "old").duplicate);
-    queue.put(0, |descriptor| descriptor.kind = crate::support::FIFO);
+    queue.put(0, |descriptor| descriptor.kind = FIFO);
     queue.reopen();
     assert!(queue.send_to(0, "g", "new").duplicate);
     assert!(!queue.send_to(0, "g", "old").duplicate);
     assert!(!queue.send_to(0, "other", "new").duplicate);
+}
+
+/// A queue of this kind that has accepted `id` in the group `g:1` below the level of handovers, and is now finalized.
+fn with_earlier_id(kind: QueueKind, id: &str) -> Queue {
+    let mut queue = Queue::new(descriptor(QUEUE, kind));
+    queue.set_level_and_day(0, FormatLevel(Feature::FifoHandover.level().0 - 1), 0);
+    queue.send_to(0, "g:1", id);
+    queue.set_level_and_day(0, FormatLevel::LATEST, 0);
+    queue
+}
+
+fn change_scope(queue: &mut Queue, kind: QueueKind) {
+    queue.put(0, |descriptor| {
+        descriptor.kind = kind;
+        descriptor.keep_all_ids();
+    });
+    queue.reopen();
+}
+
+#[test]
+fn an_earlier_id_of_a_group_matches_only_in_that_group_after_changes_of_scope() {
+    let mut queue = with_earlier_id(BY_GROUP, "2:old");
+    change_scope(&mut queue, FIFO);
+    assert!(queue.send_to(0, "g:1", "2:old").duplicate);
+    assert!(!queue.send_to(0, "a", "2:old").duplicate);
+    // This id is the text of the earlier key.
+    assert!(!queue.send_to(0, "g:1", "3:g:12:old").duplicate);
+    change_scope(&mut queue, BY_GROUP);
+    assert!(queue.send_to(0, "g:1", "2:old").duplicate);
+    assert!(!queue.send_to(0, "b", "2:old").duplicate);
+}
+
+#[test]
+fn an_earlier_id_of_the_whole_queue_matches_in_every_group_until_its_window_ends() {
+    let mut queue = with_earlier_id(FIFO, "1:gold");
+    for kind in [BY_GROUP, FIFO, BY_GROUP] {
+        change_scope(&mut queue, kind);
+        assert!(queue.send_to(0, "g:1", "1:gold").duplicate);
+        assert!(queue.send_to(0, "other", "1:gold").duplicate);
+    }
+    let ids = [("other", "1:gold"), ("g", "old")].map(|(group, id)| (group.into(), id.into()));
+    let query = Operation::QueryHandover(HandoverQuery::Ids(ids.into()));
+    let Reply::KnownIds(known) = queue.apply(0, query) else {
+        panic!("the reply lists the ids");
+    };
+    assert!(matches!(known[..], [Some(_), None]));
+    // An earlier level would have given this message the same key.
+    assert!(!queue.send_to(0, "g", "old").duplicate);
+    assert!(!queue.send_to(300 * SECOND, "other", "1:gold").duplicate);
+}
+
+#[test]
+fn a_partition_whose_level_lags_rejects_a_change_of_scope() {
+    let mut queue = on(&[HERE], FormatLevel(Feature::FifoHandover.level().0 - 1));
+    queue.send_to(0, "g", "old");
+    let mut changed = descriptor(QUEUE, FIFO);
+    changed.version += 10;
+    changed.keep_all_ids();
+    assert_eq!(
+        queue.apply(0, Operation::PutDescriptor(changed)),
+        Reply::Late
+    );
+    assert!(queue.send_to(0, "g", "old").duplicate);
 }
 
 #[test]

@@ -53,7 +53,11 @@ impl ClusterState {
     /// settings.
     pub(crate) fn update_descriptor(&self, record: &mut QueueRecord) {
         record.descriptor.redrive = self.redrive(record);
-        record.descriptor.kind = self.kind(record);
+        let kind = self.kind(record);
+        if kind != record.descriptor.kind && self.formats.supports(Feature::ConvertedIds) {
+            record.descriptor.keep_all_ids();
+        }
+        record.descriptor.kind = kind;
         self.update_width(record);
         let is_held = self.has_closed_fifo_target(record);
         record.descriptor.set_held_source(is_held);

@@ -135,11 +135,13 @@ impl Fifo {
         self.reindex(slot, now, false);
     }
 
-    /// Sets the scope of deduplication. Earlier ids then match only within their own message groups.
-    pub fn set_scope(&mut self, scope: DeduplicationScope) {
+    /// Sets the scope of deduplication. Earlier ids then match only within their own message groups, where those are known.
+    ///
+    /// `keeps_all_ids` is [`crate::Descriptor::keeps_all_ids`].
+    pub fn set_scope(&mut self, scope: DeduplicationScope, keeps_all_ids: bool) {
         if scope != self.scope {
+            self.deduplication.leave_scope(self.scope, keeps_all_ids);
             self.scope = scope;
-            self.deduplication.forget_keys_without_group();
         }
     }
 
