@@ -85,6 +85,13 @@ pub fn downgrade_delivery(delivered: &mut Delivered, known_formats: u32) {
     }
 }
 
+/// Removes from a new route the fields that its router cannot decode. [`router_supports_queue`] has found that it needs none of them.
+pub fn downgrade_route(reply: &mut hikyaku_queue::Reply, known_formats: u32) {
+    if let hikyaku_queue::Reply::StaleRoute(descriptor) = reply {
+        descriptor.extensions.downgrade(sender_level(known_formats));
+    }
+}
+
 /// The response to a node that tries to join below the cluster's level; `None` for every other command.
 pub async fn reject_join(
     view: &ClusterView,

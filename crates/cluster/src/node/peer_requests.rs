@@ -15,7 +15,8 @@ use tokio::time::Instant;
 
 use crate::consumer::Consumer;
 use crate::formats::older_peers::{
-    can_read, downgrade_delivery, reject_join, reject_option_tags, router_supports_queue,
+    can_read, downgrade_delivery, downgrade_route, reject_join, reject_option_tags,
+    router_supports_queue,
 };
 use crate::issuers::fetcher::Fetcher;
 use crate::limits::body_memory::{BodyMemory, BodyPermit};
@@ -144,6 +145,7 @@ impl PeerRequestHandler {
                 let mut bodies = Vec::new();
                 let mut permits = Vec::new();
                 let mut reply = answered.reply;
+                downgrade_route(&mut reply, known_formats);
                 if let Some(unconfirmed) = answered.unconfirmed {
                     let share = self.response_memory(unread.queue, room_bytes);
                     let read = pin!(handle.read_bodies(unconfirmed, &share, &room));

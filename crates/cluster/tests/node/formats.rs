@@ -336,6 +336,34 @@ async fn an_older_router_is_rejected_only_for_queues_with_newer_fields() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_older_router_gets_a_new_route_without_the_fields_that_it_cannot_decode() {
+    let (nodes, outsider) = cluster_and_outsider().await;
+    let orders = queue(&nodes[0], "orders.fifo", true).await;
+    let mut descriptor = orders.descriptor.clone();
+    let replica = hosted(&nodes[0], descriptor.spread[0]);
+    descriptor.begin_generation(&orders.descriptor.spread);
+    descriptor.keep_all_ids();
+    descriptor.version += 1;
+    let put = command(&orders, 1, Operation::PutDescriptor(descriptor));
+    submit_as_outsider(&outsider, &replica, put, FormatLevel::LATEST.0).await;
+
+    for level in [Feature::FifoHandover.level(), Feature::ConvertedIds.level()] {
+        let messages = Vec::new();
+        let stale = command(&orders, level.0.into(), Operation::Send { messages });
+        let result = submit_as_outsider(&outsider, &replica, stale, level.0).await;
+        let Submitted::Answer(answer) = result else {
+            panic!("{result:?}");
+        };
+        let reply = hikyaku_queue::Reply::decode(&answer.reply);
+        let Ok(hikyaku_queue::Reply::StaleRoute(route)) = reply else {
+            panic!("{reply:?}");
+        };
+        assert_eq!(route.generation_number(), 1);
+        assert_eq!(route.extensions.required_level(), level);
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_older_router_gets_expired_dead_letters_in_a_form_that_it_can_decode() {
     /// The first tag of a reply that level 8 does not know.
     const FIRST_NEWER_TAG: u8 = 31;
