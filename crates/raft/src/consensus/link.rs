@@ -43,6 +43,8 @@ pub struct Link {
     pub rpc_timeout: Duration,
     /// Whether the target may apply entries late under load, because no request reads its state.
     pub may_lag: bool,
+    /// The size up to which entries may share a request.
+    pub batch_bytes: usize,
 }
 
 impl Link {

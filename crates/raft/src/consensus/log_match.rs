@@ -10,8 +10,8 @@ use futures_util::{Stream, StreamExt, stream};
 use openraft::raft::{AppendEntriesRequest, AppendError};
 
 use crate::consensus::link::Link;
-use crate::consensus::pipeline::{Appended, Pipeline, cost};
-use crate::consensus::types::{Entry, TypeConfig};
+use crate::consensus::pipeline::{Appended, Pipeline};
+use crate::consensus::types::{Entry, TypeConfig, cost};
 
 /// Sending this many bytes in vain is cheaper than another round trip.
 const UNCHECKED_BYTES: usize = 8 << 10;

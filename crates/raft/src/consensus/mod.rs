@@ -3,6 +3,7 @@
 pub mod append_check;
 pub mod codec;
 mod commit_steps;
+mod deferral;
 pub mod election_hold;
 pub mod history;
 pub mod leaders;
@@ -12,7 +13,6 @@ pub mod log_store;
 pub mod network;
 pub mod pipeline;
 pub mod replay_cost;
-mod spacing;
 pub mod state_machine;
 #[cfg(test)]
 pub mod suite;

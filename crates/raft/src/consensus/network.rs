@@ -75,6 +75,7 @@ impl RaftNetworkFactory<TypeConfig> for Links {
             for_heartbeats: false,
             rpc_timeout: self.rpc_timeout,
             may_lag: self.may_lag,
+            batch_bytes: self.sessions.peers().batch_bytes(),
         }
     }
 

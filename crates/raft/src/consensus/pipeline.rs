@@ -8,15 +8,13 @@
 //! control stream, where those of all groups travel together; its answer is awaited before anything
 //! else is sent, so order is kept.
 //!
-//! A later request without entries only carries the commit index. So does the next one with entries, so it
-//! waits a moment for that one ([`COMMIT_LINGER`]) and is usually never sent: under load that saves half of
-//! all messages between nodes. openraft takes an answer for those of all requests before it.
+//! Later requests that no commit waits for are deferred and merged (`deferral`). openraft takes an answer for those of all
+//! requests before it.
 //!
 //! What openraft has to send is taken only while it waits for answers, and only here:
 //! successive sessions share it, and one that went on after its end would take entries from the next.
 //!
-//! Entries for a follower that commits do not wait for are gathered for a moment (`spacing`). Under load, the commit
-//! index advances in steps (`commit_steps`).
+//! Under load, the commit index advances in steps (`commit_steps`).
 //!
 //! Entries for a replica whose disk is full are held back as long as the group can do without it
 //! (`members::space`); heartbeats reach it.
@@ -41,9 +39,9 @@ use tokio::time::Instant;
 
 use crate::consensus::codec;
 use crate::consensus::commit_steps::CommitSteps;
+use crate::consensus::deferral::{Deferral, last_of};
 use crate::consensus::link::{Link, PAUSED_CHECK_INTERVAL};
-use crate::consensus::spacing::Spacing;
-use crate::consensus::types::{LogId, TypeConfig};
+use crate::consensus::types::{LogId, TypeConfig, cost};
 use crate::machine::{DatedTime, FollowerClock};
 use crate::transport::request_stream::{Answered, Lost, PendingAnswer};
 use crate::transport::sessions::PEER_BYTES;
@@ -55,15 +53,8 @@ pub const GROUP_BYTES: usize = 8 << 20;
 /// Requests of one group under way to one peer.
 const GROUP_REQUESTS: usize = 64;
 
-/// How long a follower may wait for a new commit index when nothing else is sent to it: what it applies
-/// only serves readers of its copy of the metadata.
-const COMMIT_LINGER: Duration = Duration::from_millis(5);
-
 /// How long entries are held for a replica that is paused. Each time they are read from the log anew.
 const HELD_MAX: Duration = Duration::from_secs(10);
-
-/// What an entry costs beside its head and bodies, about.
-const ENTRY_OVERHEAD: usize = 64;
 
 /// The outcome of one append request.
 pub type Appended = Result<AppendResult<TypeConfig>, RPCError<TypeConfig>>;
@@ -91,14 +82,12 @@ pub struct Pipeline<S> {
     ended: bool,
     /// A request that waits for room; the next one is not taken before it has some.
     entering: Option<BoxFuture<'static, Sent>>,
-    /// A request that only carries the commit index, and when it is sent if no entries follow before.
-    commit: Option<(AppendEntriesRequest<TypeConfig>, Instant)>,
     under_way: VecDeque<UnderWay>,
     bytes: usize,
     started: bool,
     /// Entries for a replica that is paused, and since when they wait.
     held: Option<(AppendEntriesRequest<TypeConfig>, Instant)>,
-    spacing: Spacing,
+    deferral: Deferral,
     commit_steps: CommitSteps<Option<LogId>>,
 }
 
@@ -108,16 +97,15 @@ where
 {
     pub fn new(link: Link, input: S) -> Self {
         Self {
+            deferral: Deferral::new(link.may_lag, link.batch_bytes, Instant::now()),
             link: Arc::new(link),
             input,
             ended: false,
             entering: None,
-            commit: None,
             under_way: VecDeque::new(),
             bytes: 0,
             started: false,
             held: None,
-            spacing: Spacing::default(),
             commit_steps: CommitSteps::default(),
         }
     }
@@ -142,12 +130,12 @@ where
             // The request over the control stream is answered before the next one is taken.
             let alone = !self.started && !self.under_way.is_empty();
             let enters = room && !alone && self.entering.is_none();
+            let due_at = self.deferral.due_at().filter(|_| enters);
+            if due_at.is_some_and(|due_at| self.ended || due_at <= Instant::now()) {
+                self.enter_deferred();
+                continue;
+            }
             let takes = enters && !self.ended && self.held.is_none();
-            // openraft gathers the entries that are not taken meanwhile.
-            let spaced_until = self.spacing.next_at(Instant::now()).filter(|_| takes);
-            let takes = takes && spaced_until.is_none();
-            let linger_until = self.commit.as_ref().map(|(_, until)| *until);
-            let linger_until = linger_until.filter(|_| spaced_until.is_none());
             // No branch holds what is lost with it: the answer, the request and the input stay here.
             tokio::select! {
                 biased;
@@ -156,7 +144,7 @@ where
                     self.bytes -= sent.bytes;
                     self.started = true;
                     if sent.bytes > 0 {
-                        self.spacing.acknowledged(self.link.is_committed(sent.last));
+                        self.deferral.acknowledged(self.link.is_committed(sent.last));
                     }
                     return Some(self.judge(sent, answer));
                 }
@@ -178,15 +166,7 @@ where
                     None => self.ended = true,
                 },
                 () = tokio::time::sleep(PAUSED_CHECK_INTERVAL), if self.held.is_some() => {}
-                () = lingered(spaced_until), if spaced_until.is_some() => {
-                    let committed = self.link.log.state().committed;
-                    self.spacing.extend(committed.map_or(0, |id| id.index), Instant::now());
-                }
-                () = lingered(linger_until), if enters && linger_until.is_some() => {
-                    if let Some((request, _)) = self.commit.take() {
-                        self.enter(request);
-                    }
-                }
+                () = deferred_until(due_at), if due_at.is_some() => self.enter_deferred(),
                 else => return None,
             }
         }
@@ -209,13 +189,15 @@ where
 
     fn take(&mut self, request: AppendEntriesRequest<TypeConfig>) {
         let first = !self.started && self.under_way.is_empty();
-        if request.entries.is_empty() && !first {
-            let until = self.commit.take().map(|(_, until)| until);
-            let until = until.unwrap_or_else(|| Instant::now() + COMMIT_LINGER);
-            self.commit = Some((request, until));
-        } else {
-            // What it says of the committed is newer.
-            self.commit = None;
+        if first {
+            self.enter(request);
+        } else if let Some(previous) = self.deferral.add(request, Instant::now()) {
+            self.enter(previous);
+        }
+    }
+
+    fn enter_deferred(&mut self) {
+        if let Some(request) = self.deferral.take() {
             self.enter(request);
         }
     }
@@ -225,17 +207,10 @@ where
         let control = first && request.entries.is_empty();
         // From the first request with entries on, requests need not wait for each other.
         self.started |= !control;
-        if !request.entries.is_empty() {
-            let bytes = request.entries.iter().map(cost).sum();
-            let now = Instant::now();
-            self.spacing.sent(request.entries.len(), bytes, now);
-            if self.link.may_lag {
-                if request.entries.len() > 1 {
-                    let committed = request.leader_commit.map_or(0, |id| id.index());
-                    self.spacing.allow_extension(committed, now);
-                }
-                request.leader_commit = self.commit_steps.next(request.leader_commit, now);
-            }
+        if !request.entries.is_empty() && self.link.may_lag {
+            request.leader_commit = self
+                .commit_steps
+                .next(request.leader_commit, Instant::now());
         }
         self.entering = Some(Box::pin(self.link.clone().send_append(request, control)));
     }
@@ -294,8 +269,8 @@ async fn entered(entering: &mut Option<BoxFuture<'static, Sent>>) -> Sent {
     entering.expect("polled only while a request enters").await
 }
 
-async fn lingered(until: Option<Instant>) {
-    tokio::time::sleep_until(until.expect("polled only while something lingers")).await;
+async fn deferred_until(until: Option<Instant>) {
+    tokio::time::sleep_until(until.expect("polled only while a request is deferred")).await;
 }
 
 fn malformed(what: &'static str) -> RPCError<TypeConfig> {
@@ -336,10 +311,7 @@ impl Link {
         let began = Instant::now();
         let bytes: usize = request.entries.iter().map(cost).sum();
         let prev = request.prev_log_id;
-        let last = request
-            .entries
-            .last()
-            .map_or(prev, |entry| Some(entry.log_id));
+        let last = last_of(&request);
         let session = &self.session;
         let sending = async {
             let permit = if bytes == 0 {
@@ -389,15 +361,4 @@ impl Link {
             leader_day_ms: leader_time.day_ms,
         }
     }
-}
-
-/// Bytes that an entry takes on its way.
-pub fn cost(entry: &crate::consensus::types::Entry) -> usize {
-    let data = match &entry.payload {
-        openraft::EntryPayload::Normal(data) => {
-            data.head.len() + data.bodies.iter().map(bytes::Bytes::len).sum::<usize>()
-        }
-        openraft::EntryPayload::Blank | openraft::EntryPayload::Membership(_) => 0,
-    };
-    data + ENTRY_OVERHEAD
 }

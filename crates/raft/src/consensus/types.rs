@@ -69,3 +69,17 @@ pub type Entry = openraft::type_config::alias::EntryOf<TypeConfig>;
 pub type Membership = openraft::Membership<u64, Placement>;
 pub type StoredMembership = openraft::type_config::alias::StoredMembershipOf<TypeConfig>;
 pub type SnapshotMeta = openraft::type_config::alias::SnapshotMetaOf<TypeConfig>;
+
+/// What an entry costs beside its head and bodies, about.
+const ENTRY_OVERHEAD: usize = 64;
+
+/// Bytes that an entry takes on its way.
+pub fn cost(entry: &Entry) -> usize {
+    let data = match &entry.payload {
+        openraft::EntryPayload::Normal(data) => {
+            data.head.len() + data.bodies.iter().map(Bytes::len).sum::<usize>()
+        }
+        openraft::EntryPayload::Blank | openraft::EntryPayload::Membership(_) => 0,
+    };
+    data + ENTRY_OVERHEAD
+}

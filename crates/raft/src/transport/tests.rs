@@ -477,7 +477,7 @@ async fn news_of_a_commit_wait_a_moment_for_entries_to_take_them_along() {
     let input = input.boxed();
     let answers = Pipeline::new(link(&sessions, 1).await, input).answers();
     let answered = tokio::spawn(answers.count());
-    let rest = || tokio::time::sleep(Duration::from_millis(100));
+    let rest = || tokio::time::sleep(Duration::from_millis(300));
     let send = |request| requests.send(request).expect("somebody listens");
     send(append(1, 10));
     rest().await;

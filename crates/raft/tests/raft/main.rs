@@ -17,4 +17,5 @@ mod snapshots;
 mod stale_volumes;
 mod support;
 mod tls;
+mod trailing;
 mod two_voters;
