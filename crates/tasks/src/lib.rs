@@ -9,6 +9,7 @@
 //! A task that returns has not failed. In the server's crates, a lint rejects other ways to spawn, and other blocking locks.
 
 mod lock;
+mod ready_tasks;
 mod when_woken;
 
 use std::collections::BTreeMap;
@@ -24,6 +25,7 @@ use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep};
 
 pub use lock::{Mutex, RwLock};
+pub use ready_tasks::after_ready_tasks;
 pub use when_woken::when_woken;
 
 /// The pause before a restart doubles between these bounds. A task that has outlasted the longest begins with the shortest.

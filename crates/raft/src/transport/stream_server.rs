@@ -15,6 +15,7 @@ use hikyaku_proto::node::failure::Reason;
 use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_request::Request as Content;
 use hikyaku_storage::{DiskSpace, Log};
+use hikyaku_tasks::after_ready_tasks;
 use openraft::raft::{AppendEntriesRequest, AppendError, TransferLeaderRequest, VoteRequest};
 use prost::Message;
 use tokio::sync::watch;
@@ -140,7 +141,7 @@ impl Conversation {
         }
         if !self.under_way.is_empty() {
             // Tasks that are ready complete further requests, so that one write takes all responses.
-            tokio::task::yield_now().await;
+            after_ready_tasks().await;
         }
         while self.ready.answers.len() < ANSWERS_AT_ONCE
             && self.ready_bytes < self.server.batch_bytes
@@ -183,7 +184,8 @@ impl Conversation {
             };
             // This first poll hands the request to its core, so that those of one replica keep their
             // order. It must not end early because this task has had its turn.
-            let answer = unconstrained(answer(self.server.clone(), request));
+            let directory = self.server.directory.clone();
+            let answer = unconstrained(answer(directory, self.server.timeout, request));
             let mut answer = Box::pin(answer);
             match Pin::new(&mut answer).now_or_never() {
                 Some(done) => self.finish(done),
@@ -282,10 +284,10 @@ fn failure(reason: Reason, detail: impl Into<String>) -> Answer {
     })
 }
 
-async fn answer(server: RequestServer, request: wire::PeerRequest) -> Done {
+async fn answer(directory: Directory, timeout: Duration, request: wire::PeerRequest) -> Done {
     let sequence = request.sequence;
-    let put = put(&server.directory, request);
-    let answer = match tokio::time::timeout(server.timeout, put).await {
+    let put = put(&directory, request);
+    let answer = match tokio::time::timeout(timeout, put).await {
         Ok(Ok(answer)) => answer,
         Ok(Err(refusal)) => refusal.into(),
         Err(_) => failure(Reason::Slow, "the replica did not respond in time"),

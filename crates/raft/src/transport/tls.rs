@@ -16,6 +16,7 @@ use std::time::Duration;
 
 use futures_util::future::BoxFuture;
 use futures_util::stream::{BoxStream, StreamExt};
+use hikyaku_tasks::when_woken;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::{CryptoProvider, ring};
@@ -230,7 +231,8 @@ fn revocation(
     server: Option<ServerName<'static>>,
 ) -> BoxFuture<'static, ()> {
     let verified_at = UnixTime::now();
-    Box::pin(async move {
+    // Every read of the connection polls it.
+    Box::pin(when_woken(async move {
         while credentials.changed().await.is_ok() {
             if !credentials
                 .borrow()
@@ -240,7 +242,7 @@ fn revocation(
             }
         }
         std::future::pending().await
-    })
+    }))
 }
 
 async fn limited<T>(handshake: impl Future<Output = io::Result<T>>) -> io::Result<T> {

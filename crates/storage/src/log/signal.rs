@@ -1,7 +1,9 @@
 //! Wakes one waiter, which is either a thread or a task.
 
+use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Condvar, Mutex, PoisonError};
+use std::task::{Context, Poll};
 use std::time::Duration;
 use tokio::runtime::Handle;
 use tokio::sync::Notify;
@@ -17,12 +19,28 @@ pub(crate) struct Signal {
 }
 
 /// Raises a signal when dropped, so also if the runtime shuts down before the task that holds this has run.
-struct Deferred(Arc<Signal>);
+struct Deferred {
+    signal: Arc<Signal>,
+    has_yielded: bool,
+}
+
+/// Completes after the tasks that are ready on this thread. Unlike `yield_now`, that takes no system call.
+impl Future for Deferred {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        if std::mem::replace(&mut self.has_yielded, true) {
+            return Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    }
+}
 
 impl Drop for Deferred {
     fn drop(&mut self) {
-        self.0.is_deferred.store(false, Ordering::SeqCst);
-        self.0.raise();
+        self.signal.is_deferred.store(false, Ordering::SeqCst);
+        self.signal.raise();
     }
 }
 
@@ -40,11 +58,11 @@ impl Signal {
             return self.raise();
         };
         if !self.is_deferred.swap(true, Ordering::SeqCst) {
-            let deferred = Deferred(Arc::clone(self));
-            runtime.spawn(async move {
-                tokio::task::yield_now().await;
-                drop(deferred);
-            });
+            let deferred = Deferred {
+                signal: Arc::clone(self),
+                has_yielded: false,
+            };
+            runtime.spawn(deferred);
         }
     }
 

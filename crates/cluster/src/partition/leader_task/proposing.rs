@@ -5,6 +5,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hikyaku_queue::{Operation, QueueKind};
 use hikyaku_raft::DiskState;
+use hikyaku_tasks::after_ready_tasks;
 use tokio::time::Instant;
 
 use super::{CALLS_AT_ONCE, LeaderTask};
@@ -79,7 +80,7 @@ impl LeaderTask {
 
     /// Lets the tasks that are ready submit their calls, so that one entry takes them all.
     async fn admit_ready_calls(&mut self) {
-        tokio::task::yield_now().await;
+        after_ready_tasks().await;
         self.finish_applied();
         for _ in 0..CALLS_AT_ONCE.min(self.free_places()) {
             let Ok(call) = self.calls.try_recv() else {

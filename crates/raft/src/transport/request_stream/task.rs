@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::future::poll_fn;
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -10,7 +11,7 @@ use hikyaku_backoff::Backoff;
 use hikyaku_proto::node as wire;
 use hikyaku_proto::node::peer_answer::Answer;
 use hikyaku_proto::node::peer_request::Request as Content;
-use hikyaku_tasks::when_woken;
+use hikyaku_tasks::{after_ready_tasks, when_woken};
 use prost::Message;
 use tokio::sync::{mpsc, oneshot};
 use tokio::time::Instant;
@@ -250,12 +251,16 @@ impl Conversation {
     ) -> Result<(), Broken> {
         self.gather(first);
         let mut unwritten = false;
+        let mut timer = pin!(tokio::time::sleep_until(self.wake_at(false)));
         loop {
             let has_something = self.gathered.probe != 0 || !self.gathered.requests.is_empty();
             let window = self.send_window.as_ref();
             let can_send = has_something && window.is_none_or(|it| it.admits(self.gathered_bytes));
             let due = can_send && (self.is_full() || Instant::now() >= self.flush_at);
             let wake_at = self.wake_at(can_send && !due);
+            if timer.deadline() != wake_at {
+                timer.as_mut().reset(wake_at);
+            }
             let outbound = &mut stream.outbound;
             let written = poll_fn(|context| match due {
                 true => outbound.poll_ready_unpin(context),
@@ -269,7 +274,7 @@ impl Conversation {
                     self.gather(message);
                     if !has_something {
                         // Tasks that are ready add their requests, so that one write takes them all.
-                        tokio::task::yield_now().await;
+                        after_ready_tasks().await;
                     }
                     while !self.is_full() && let Ok(message) = messages.try_recv() {
                         self.gather(message);
@@ -290,7 +295,7 @@ impl Conversation {
                     let answers = answers.ok_or(Broken::Ended)?;
                     self.take_answers(answers?, raised_timeout);
                 }
-                () = tokio::time::sleep_until(wake_at) => self.on_time(raised_timeout)?,
+                () = &mut timer => self.on_time(raised_timeout)?,
             }
         }
     }
