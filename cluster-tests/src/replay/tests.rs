@@ -199,7 +199,7 @@ fn replicas_that_disagree_are_noticed() {
     let entries = watched.applied.entries().expect("nobody disagrees");
     let entry = &entries[&PARTITION][&4];
     let mut outcomes = entry.outcomes.clone();
-    outcomes[0].effects.receivable = vec![QueueId(9)];
+    outcomes[0].effects.receivable = [QueueId(9)].into();
     let other = &watched.applied;
     other.applied(PARTITION, 4, &entry.head, &outcomes);
     complains(check(other, &watched.history), "entry 4 of partition 2");

@@ -1,6 +1,7 @@
 //! Bytes as lower-case hex digits, without the formatting machinery: a batch has twenty such texts.
 
 use std::fmt;
+use std::ops::Deref;
 
 const DIGITS: &[u8; 16] = b"0123456789abcdef";
 
@@ -42,6 +43,14 @@ impl HexText {
     #[must_use]
     pub fn as_str(&self) -> &str {
         std::str::from_utf8(&self.characters[..self.length]).expect("digits and hyphens are ASCII")
+    }
+}
+
+impl Deref for HexText {
+    type Target = str;
+
+    fn deref(&self) -> &str {
+        self.as_str()
     }
 }
 

@@ -47,7 +47,6 @@ impl Timestamp {
 impl fmt::Display for Timestamp {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let moment = DateTime::from_timestamp(self.0, 0).unwrap_or(DateTime::<Utc>::MAX_UTC);
-        // Every signed request needs this text, and chrono would parse a format each time.
         let moment = moment.naive_utc();
         let month_and_day = moment.month() * 100 + moment.day();
         let time = moment.hour() * 10_000 + moment.minute() * 100 + moment.second();

@@ -30,6 +30,7 @@ use std::time::Duration;
 use hikyaku_queue::{Feature, LATEST_LOG_TIME};
 use hikyaku_raft::{DatedTime, FollowerClock, GroupClock};
 use hikyaku_tasks::Mutex;
+use smallvec::SmallVec;
 
 use crate::ports::Clock;
 use day_offset::{DayOffset, WallClocks};
@@ -372,11 +373,12 @@ impl LogClock {
         state.median(&self.sorted_walls_ms(state, now), now)
     }
 
-    fn sorted_walls_ms(&self, state: &State, now: Duration) -> Vec<u64> {
+    fn sorted_walls_ms(&self, state: &State, now: Duration) -> SmallVec<[u64; 8]> {
         let others = state.others.values().map(|other| other.wall_ms_at(now));
         let walls = others.chain([self.clock.wall_ms()]);
         // Wall clocks that show more than an entry can carry must not stop the leader.
-        let mut walls: Vec<u64> = walls.map(|wall_ms| wall_ms.min(LATEST_LOG_TIME)).collect();
+        let mut walls: SmallVec<[u64; 8]> =
+            walls.map(|wall_ms| wall_ms.min(LATEST_LOG_TIME)).collect();
         walls.sort_unstable();
         walls
     }

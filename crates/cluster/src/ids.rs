@@ -1,10 +1,12 @@
 //! Ids as AWS writes them: random UUIDs.
 
+use smallvec::{SmallVec, smallvec};
+
 use crate::ports::Entropy;
 
 /// Draws the ids of a batch.
 pub fn draw_uuids(entropy: &dyn Entropy, count: usize) -> impl Iterator<Item = [u8; 16]> {
-    let mut ids = vec![[0; 16]; count];
+    let mut ids: SmallVec<[[u8; 16]; 1]> = smallvec![[0; 16]; count];
     entropy.fill(ids.as_flattened_mut());
     ids.into_iter().map(with_version)
 }

@@ -15,13 +15,13 @@
 mod authentication;
 mod scheduling;
 
-use std::borrow::Cow;
 use std::future::Future;
 use std::pin::pin;
 
 use hikyaku_aws::action::{ActionTable, ApiAction};
 use hikyaku_aws::arn::Regions;
 use hikyaku_aws::error::{AwsError, CommonCode};
+use hikyaku_aws::hex::HexText;
 use hikyaku_aws::protocol::json::JSON_CONTENT_TYPE;
 use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::rest::RestRequest;
@@ -38,6 +38,7 @@ use http::header::{CONTENT_TYPE, HOST, USER_AGENT};
 use http::request::Parts;
 use http_body_util::Full;
 use opentelemetry::trace::FutureExt;
+use smallvec::SmallVec;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -105,7 +106,7 @@ struct Admitted<'a> {
 /// The response to a request, and what is recorded about it.
 struct Outcome {
     response: Response,
-    request_id: String,
+    request_id: HexText,
     action: Option<ActionId>,
     /// The name of the error, if the request failed.
     error: Option<&'static str>,
@@ -388,6 +389,7 @@ impl Pipeline<'_> {
         // A policy that denies a user agent must also see one that is not ASCII.
         let user_agent = self.head.headers.get(USER_AGENT);
         let user_agent = user_agent.map(|it| String::from_utf8_lossy(it.as_bytes()));
+        let base_url = self.base_url();
         let mut context = RequestContext {
             node: request.delivery.node(),
             access: &access,
@@ -404,7 +406,7 @@ impl Pipeline<'_> {
             delivery: request.delivery,
             limits: &gateway.config.limits,
             limiter: Some(&gateway.limiter),
-            base_url: &self.base_url(),
+            base_url: str::from_utf8(&base_url).expect("it consists of texts"),
             accepted_regions: Some(regions),
             creates_queues: gateway.config.creates_queues,
             region: signed_region.unwrap_or(regions.configured),
@@ -497,7 +499,7 @@ impl Pipeline<'_> {
     fn failed<S: Service>(&self, target: Target, error: &S::Error) -> Outcome {
         let request_id = self.request_id();
         if let Some(detail) = error.detail() {
-            tracing::info!(request_id, %error, detail, "request rejected");
+            tracing::info!(request_id = request_id.as_str(), %error, detail, "request rejected");
         }
         Outcome {
             response: response_of(Reply::error(target.protocol, &request_id, error)),
@@ -537,13 +539,13 @@ impl Pipeline<'_> {
         tracing::debug!(
             action = action.map_or(UNKNOWN_ACTION, |it| it.name),
             code = outcome.error.unwrap_or(SUCCESS),
-            request_id = outcome.request_id,
+            request_id = outcome.request_id.as_str(),
             ms = took.as_millis(),
             "request"
         );
     }
 
-    fn request_id(&self) -> String {
+    fn request_id(&self) -> HexText {
         protocol::request_id(draw_uuid(self.entropy()))
     }
 
@@ -552,9 +554,10 @@ impl Pipeline<'_> {
         entropy.unwrap_or(&SystemEntropy)
     }
 
-    fn base_url(&self) -> Cow<'_, str> {
+    /// The text of the base URL. Every request has one, so a usual length takes no allocation.
+    fn base_url(&self) -> SmallVec<[u8; 64]> {
         if let Some(url) = &self.gateway.config.public_url {
-            return Cow::Borrowed(url);
+            return url.as_bytes().into();
         }
         let host = self
             .client
@@ -571,7 +574,11 @@ impl Pipeline<'_> {
         } else {
             "http"
         };
-        Cow::Owned([scheme, "://", host.unwrap_or(NO_HOST)].concat())
+        let mut url = SmallVec::new();
+        for part in [scheme, "://", host.unwrap_or(NO_HOST)] {
+            url.extend_from_slice(part.as_bytes());
+        }
+        url
     }
 
     fn header(&self, name: &str) -> Option<&str> {

@@ -50,7 +50,7 @@ fn gather(word: u64) -> u64 {
 }
 
 /// Appends values to a growing buffer.
-#[derive(Debug, Default)]
+#[derive(Debug, Default, Clone)]
 pub(crate) struct Writer {
     bytes: Vec<u8>,
 }
@@ -65,6 +65,13 @@ impl Writer {
 
     pub fn finish(self) -> Vec<u8> {
         self.bytes
+    }
+
+    /// Takes the bytes, and keeps the buffer for the next value.
+    pub fn take_copy(&mut self) -> Box<[u8]> {
+        let copy = self.bytes.as_slice().into();
+        self.bytes.clear();
+        copy
     }
 
     pub fn reserve(&mut self, bytes: usize) {

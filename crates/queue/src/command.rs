@@ -26,6 +26,9 @@ use crate::turn::TurnCommand;
 const COMMAND_VERSION: u8 = 1;
 const HEAD_VERSION: u8 = 1;
 
+/// The encoded size of a command for one message.
+const USUAL_COMMAND_BYTES: usize = 64;
+
 /// Adds the time of day after the log time.
 const DATED_HEAD_VERSION: u8 = 2;
 
@@ -54,6 +57,21 @@ pub struct Command {
     pub descriptor_version: u64,
     /// What to do.
     pub operation: Operation,
+}
+
+/// A [`Command`] that borrows its operation, so that a router need not copy the operation to forward it.
+#[derive(Debug, Clone, Copy)]
+pub struct CommandRef<'a> {
+    /// See [`Command::request_id`].
+    pub request_id: RequestId,
+    /// See [`Command::not_after`].
+    pub not_after: u64,
+    /// The queue.
+    pub queue: QueueId,
+    /// See [`Command::descriptor_version`].
+    pub descriptor_version: u64,
+    /// What to do.
+    pub operation: &'a Operation,
 }
 
 /// The operations of the data plane.
@@ -342,12 +360,41 @@ pub struct VisibilityChange {
     pub timeout_ms: u64,
 }
 
+impl CommandRef<'_> {
+    /// See [`Command::encode`].
+    pub fn encode(&self) -> Vec<u8> {
+        let mut writer = Writer::versioned(COMMAND_VERSION);
+        self.request_id.write(&mut writer);
+        self.not_after.write(&mut writer);
+        self.queue.write(&mut writer);
+        self.descriptor_version.write(&mut writer);
+        self.operation.write(&mut writer);
+        writer.finish()
+    }
+
+    /// The command with a copy of the operation.
+    pub fn to_command(&self) -> Command {
+        Command {
+            request_id: self.request_id,
+            not_after: self.not_after,
+            queue: self.queue,
+            descriptor_version: self.descriptor_version,
+            operation: self.operation.clone(),
+        }
+    }
+}
+
 impl Command {
     /// The form in which nodes forward a command, version 1.
     pub fn encode(&self) -> Vec<u8> {
-        let mut writer = Writer::versioned(COMMAND_VERSION);
-        self.write(&mut writer);
-        writer.finish()
+        let borrowed = CommandRef {
+            request_id: self.request_id,
+            not_after: self.not_after,
+            queue: self.queue,
+            descriptor_version: self.descriptor_version,
+            operation: &self.operation,
+        };
+        borrowed.encode()
     }
 
     /// Reads what [`Command::encode`] wrote.
@@ -386,6 +433,14 @@ fields! { VisibilityChange { handle, timeout_ms } }
 /// If the log time is beyond [`LATEST_LOG_TIME`] or there are more messages than an entry can name.
 /// Such a head in the log would be refused by every replica for ever.
 pub fn encode_head(now: u64, commands: &[Command]) -> Vec<u8> {
+    encode_head_of(now, commands.iter())
+}
+
+/// Like [`encode_head`], for commands that are parts of other values.
+pub fn encode_head_of<'a>(
+    now: u64,
+    commands: impl ExactSizeIterator<Item = &'a Command> + Clone,
+) -> Vec<u8> {
     write_head(HEAD_VERSION, now, None, None, commands).finish()
 }
 
@@ -395,7 +450,14 @@ pub fn encode_head(now: u64, commands: &[Command]) -> Vec<u8> {
 /// # Panics
 /// As [`encode_head`].
 pub fn encode_dated_head(now: u64, day_offset_ms: i64, commands: &[Command]) -> Vec<u8> {
-    write_head(DATED_HEAD_VERSION, now, Some(day_offset_ms), None, commands).finish()
+    write_head(
+        DATED_HEAD_VERSION,
+        now,
+        Some(day_offset_ms),
+        None,
+        commands.iter(),
+    )
+    .finish()
 }
 
 /// Like [`encode_dated_head`], and raises the partition's format level, starting with these commands.
@@ -417,7 +479,7 @@ pub fn encode_head_with_level(
         now,
         Some(day_offset_ms),
         Some(level),
-        commands,
+        commands.iter(),
     )
     .finish()
 }
@@ -441,7 +503,7 @@ pub fn encode_step_head(
         now,
         Some(day_offset_ms),
         Some(level),
-        commands,
+        commands.iter(),
     )
     .finish()
 }
@@ -475,26 +537,26 @@ pub fn encode_hold_head(head: HoldHead, commands: &[Command]) -> Vec<u8> {
         head.now,
         Some(head.day_offset_ms),
         Some(head.level),
-        commands,
+        commands.iter(),
     );
     writer.flag(head.is_step);
     head.held.write(&mut writer);
     writer.finish()
 }
 
-fn write_head(
+fn write_head<'a>(
     version: u8,
     now: u64,
     day_offset_ms: Option<i64>,
     level: Option<FormatLevel>,
-    commands: &[Command],
+    commands: impl ExactSizeIterator<Item = &'a Command> + Clone,
 ) -> Writer {
     assert!(
         now <= LATEST_LOG_TIME,
         "the partition's clock stays below the latest log time"
     );
     assert!(
-        message_count(commands) <= ORDINAL_LIMIT as usize,
+        message_count(commands.clone()) <= ORDINAL_LIMIT as usize,
         "a batch has far fewer messages than there are ordinals"
     );
     let mut writer = Writer::versioned(version);
@@ -506,9 +568,8 @@ fn write_head(
         level.write(&mut writer);
     }
     writer.length(commands.len());
-    commands
-        .iter()
-        .for_each(|command| command.write(&mut writer));
+    writer.reserve(commands.len() * USUAL_COMMAND_BYTES);
+    commands.for_each(|command| command.write(&mut writer));
     writer
 }
 
@@ -565,7 +626,7 @@ pub(crate) fn read_head(head: &[u8]) -> Result<Head, DecodeError> {
         held = Some(HeldTime::read(&mut reader, "held time")?);
     }
     reader.finish()?;
-    if message_count(&commands) > ORDINAL_LIMIT as usize {
+    if message_count(commands.iter()) > ORDINAL_LIMIT as usize {
         return Err(DecodeError::Impossible("messages in one entry"));
     }
     Ok(Head {
@@ -578,6 +639,6 @@ pub(crate) fn read_head(head: &[u8]) -> Result<Head, DecodeError> {
     })
 }
 
-fn message_count(commands: &[Command]) -> usize {
-    commands.iter().map(Command::message_count).sum()
+fn message_count<'a>(commands: impl Iterator<Item = &'a Command>) -> usize {
+    commands.map(Command::message_count).sum()
 }

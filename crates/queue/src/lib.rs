@@ -49,9 +49,9 @@ pub use batch::{
 };
 pub use codec::DecodeError;
 pub use command::{
-    ChosenMessage, Command, HoldHead, LATEST_LOG_TIME, Operation, VisibilityChange, decode_head,
-    encode_dated_head, encode_head, encode_head_with_level, encode_hold_head, encode_step_head,
-    is_dated_head,
+    ChosenMessage, Command, CommandRef, HoldHead, LATEST_LOG_TIME, Operation, VisibilityChange,
+    decode_head, encode_dated_head, encode_head, encode_head_of, encode_head_with_level,
+    encode_hold_head, encode_step_head, is_dated_head,
 };
 pub use descriptor::{
     DeduplicationScope, Descriptor, MoveOrder, Paused, QueueKind, QueueState, Redrive,

@@ -2,6 +2,8 @@
 //!
 //! Errors are typed and carry no text: the gateway words them as AWS does.
 
+use smallvec::SmallVec;
+
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants};
 use crate::descriptor::Descriptor;
@@ -27,16 +29,19 @@ pub struct Outcome {
     pub effects: Effects,
 }
 
+/// Some queues; most commands concern one.
+pub type QueueIds = SmallVec<[QueueId; 1]>;
+
 /// Which queues the leader has to look at again after a command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Effects {
     /// Queues in which a receive may find something now: the leader wakes their long polls.
-    pub receivable: Vec<QueueId>,
+    pub receivable: QueueIds,
     /// Queues whose next deadline may have changed: the leader asks
     /// [`crate::Partition::next_deadline`] again.
-    pub deadline_changed: Vec<QueueId>,
+    pub deadline_changed: QueueIds,
     /// Queues whose partitions take turns, and which deliver nothing here: the leader asks for a handover.
-    pub stalled_turns: Vec<QueueId>,
+    pub stalled_turns: QueueIds,
     /// How many messages have expired in which queues: the leader counts them.
     pub expired: Vec<(QueueId, ExpiryReason, u64)>,
     /// The messages that moved from the command's queue to its dead-letter queue: the leader counts them.
@@ -72,7 +77,7 @@ pub struct Processing {
     /// How many of the delivered messages had been received from this queue before.
     pub redelivered: u64,
     /// One for each receipt handle of this queue, whether or not its delete succeeded.
-    pub deletions: Vec<Deletion>,
+    pub deletions: SmallVec<[Deletion; 1]>,
 }
 
 /// A consumer's attempt to delete a message.
@@ -98,7 +103,7 @@ pub enum ExpiryReason {
 impl Effects {
     /// Adds the effects of another change.
     pub(crate) fn add(&mut self, more: Effects) {
-        let add = |to: &mut Vec<QueueId>, from: Vec<QueueId>| {
+        let add = |to: &mut QueueIds, from: QueueIds| {
             for queue in from {
                 if !to.contains(&queue) {
                     to.push(queue);
@@ -382,6 +387,13 @@ impl Reply {
         let mut writer = Writer::versioned(VERSION);
         self.write(&mut writer);
         writer.finish()
+    }
+
+    /// Like [`Self::encode`], in an allocation of the exact size. The reply is written to `buffer` first, which is left empty.
+    pub(crate) fn encode_exactly(&self, buffer: &mut Writer) -> Box<[u8]> {
+        buffer.byte(VERSION);
+        self.write(buffer);
+        buffer.take_copy()
     }
 
     /// Reads what [`Reply::encode`] wrote.

@@ -68,6 +68,8 @@ pub(crate) struct Requests {
     by_end: SharedMap<(u64, RequestId), ()>,
     reply_bytes: usize,
     bytes_by_queue: BTreeMap<QueueId, usize>,
+    /// Where replies are encoded; empty between two commands.
+    buffer: Writer,
 }
 
 /// Memory of one request besides its reply: 56 bytes in a map that is two thirds full, 32 in the order, and 16
@@ -140,7 +142,7 @@ impl Requests {
     pub fn remember(&mut self, command: &Command, reply: &Reply) {
         let reply = match says_it_all(command, reply) {
             true => Box::default(),
-            false => reply.encode().into(),
+            false => reply.encode_exactly(&mut self.buffer),
         };
         self.insert(
             command.request_id,

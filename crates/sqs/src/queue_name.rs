@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use smol_str::SmolStr;
+
 use crate::error::{ErrorCode, SqsError};
 
 /// The longest name of a queue, in characters; the suffix counts.
@@ -12,7 +14,7 @@ pub const FIFO_SUFFIX: &str = ".fifo";
 
 /// A valid name: 1 to 80 of alphanumerics, hyphens and underscores, `.fifo` at the end allowed.
 #[derive(Clone, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
-pub struct QueueName(String);
+pub struct QueueName(SmolStr);
 
 impl QueueName {
     /// Parses a name that a client gave as `QueueName`.
@@ -29,7 +31,7 @@ impl QueueName {
             && base
                 .bytes()
                 .all(|b| b.is_ascii_alphanumeric() || b == b'-' || b == b'_');
-        valid.then(|| Self(name.to_owned()))
+        valid.then(|| Self(name.into()))
     }
 
     /// What is answered to a name that cannot be that of a standard queue.

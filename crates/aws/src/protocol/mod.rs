@@ -46,8 +46,8 @@ impl<'a> Input<'a> {
 
 /// The id of a request, as `x-amzn-RequestId` carries it.
 #[must_use]
-pub fn request_id(random: [u8; 16]) -> String {
-    HexText::uuid(&random).to_string()
+pub fn request_id(random: [u8; 16]) -> HexText {
+    HexText::uuid(&random)
 }
 
 impl Protocol {

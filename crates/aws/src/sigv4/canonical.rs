@@ -3,7 +3,7 @@
 //! The path is percent-encoded once more than it came (all services but S3 do so), which tells every
 //! path from every other; the query is in its canonical form already but for its order.
 
-use std::fmt::{Display, Write};
+use smallvec::SmallVec;
 
 use super::hash::sha256;
 use super::head::RequestHead;
@@ -18,7 +18,9 @@ const HIDDEN: &str = "(hidden)";
 /// Which line of a canonical request has the query.
 const QUERY_LINE: usize = 2;
 /// Enough for the string to sign with any region of AWS.
-const STRING_TO_SIGN_BYTES: usize = 160;
+const STRING_TO_SIGN_BYTES: usize = 256;
+
+pub(super) type StringToSign = SmallVec<[u8; STRING_TO_SIGN_BYTES]>;
 /// Enough for the method and for the line breaks that follow no header.
 const METHOD_AND_LINE_BREAKS_BYTES: usize = 16;
 
@@ -105,23 +107,28 @@ pub(super) fn request_hash(head: &[u8], body_hash: &[u8; 32]) -> [u8; 32] {
 }
 
 /// What the key signs.
-pub(super) fn string_to_sign(
-    timestamp: &dyn Display,
-    scope: &Scope,
-    request_hash: &[u8; 32],
-) -> Vec<u8> {
+pub(super) fn string_to_sign(date: &str, scope: &Scope, request_hash: &[u8; 32]) -> StringToSign {
     let Scope {
         day,
         region,
         service,
     } = scope;
-    let mut text = String::with_capacity(STRING_TO_SIGN_BYTES);
-    writeln!(
-        text,
-        "{ALGORITHM}\n{timestamp}\n{day}/{region}/{service}/aws4_request"
-    )
-    .expect("writing to a string cannot fail");
-    let mut out = text.into_bytes();
+    let parts = [
+        ALGORITHM,
+        "\n",
+        date,
+        "\n",
+        day,
+        "/",
+        region,
+        "/",
+        service,
+        "/aws4_request\n",
+    ];
+    let mut out = StringToSign::new();
+    for part in parts {
+        out.extend_from_slice(part.as_bytes());
+    }
     out.extend_from_slice(&hex::digits(request_hash));
     out
 }

@@ -123,7 +123,7 @@ pub(super) fn is_access_key_id(text: &str) -> bool {
 pub(super) fn derive_key(secret: &str, scope: &Scope) -> Zeroizing<[u8; 32]> {
     let initial = Zeroizing::new([b"AWS4", secret.as_bytes()].concat());
     let mut key = Zeroizing::new(mac(&initial, scope.day.as_bytes()));
-    for part in [&scope.region, &scope.service, "aws4_request"] {
+    for part in [scope.region.as_str(), &scope.service, "aws4_request"] {
         key = Zeroizing::new(mac(&*key, part.as_bytes()));
     }
     key
@@ -144,9 +144,9 @@ mod tests {
 
     fn scope(day: &str, region: &str) -> Scope {
         Scope {
-            day: day.to_owned(),
-            region: region.to_owned(),
-            service: "sqs".to_owned(),
+            day: day.into(),
+            region: region.into(),
+            service: "sqs".into(),
         }
     }
 

@@ -35,10 +35,10 @@ mod unverified;
 use std::fmt;
 use std::ops::Deref;
 
+use smol_str::SmolStr;
 use zeroize::Zeroizing;
 
 use crate::error::AwsError;
-use crate::timestamp::Timestamp;
 use hash::sha256;
 pub use head::RequestHead;
 use key::AccessKey;
@@ -53,9 +53,10 @@ pub use unverified::unverified_region;
 
 /// A well-formed and timely signature whose key is not known yet.
 pub struct Claim {
-    access_key_id: String,
+    access_key_id: SmolStr,
     scope: Scope,
-    timestamp: Timestamp,
+    /// The text of `X-Amz-Date`.
+    date: SmolStr,
     session_token: Option<Zeroizing<String>>,
     declared_hash: DeclaredHash,
     /// The canonical request up to the hash of the body.
@@ -77,7 +78,7 @@ impl Claim {
         Ok(Self {
             access_key_id: presented.access_key_id,
             scope: presented.scope,
-            timestamp: presented.timestamp,
+            date: SmolStr::new(&presented.date),
             session_token: presented.session_token,
             declared_hash,
             canonical_head,
@@ -103,16 +104,16 @@ impl Claim {
         self.session_token.as_deref().map(String::as_str)
     }
 
-    fn string_to_sign(&self, body_hash: &[u8; 32]) -> Vec<u8> {
+    fn string_to_sign(&self, body_hash: &[u8; 32]) -> canonical::StringToSign {
         let request_hash = canonical::request_hash(&self.canonical_head, body_hash);
-        canonical::string_to_sign(&self.timestamp, &self.scope, &request_hash)
+        canonical::string_to_sign(&self.date, &self.scope, &request_hash)
     }
 
     /// Joins the claim with its key, which must be of the same session.
     pub fn bind<K: Deref<Target = AccessKey>>(self, key: K) -> Result<BoundClaim<K>, Refusal> {
         assert_eq!(
             key.id(),
-            self.access_key_id,
+            self.access_key_id(),
             "a claim is bound to its own key"
         );
         if !key.is_of_session(self.session_token()) {

@@ -6,6 +6,7 @@
 
 use std::borrow::Cow;
 
+use smol_str::SmolStr;
 use zeroize::Zeroizing;
 
 use super::head::RequestHead;
@@ -47,11 +48,11 @@ const V2_PARAMETERS: [&str; 4] = [
 
 /// A signature as it was presented, its parts well-formed.
 pub(super) struct Presented<'a> {
-    pub(super) access_key_id: String,
+    pub(super) access_key_id: SmolStr,
     pub(super) scope: Scope,
-    pub(super) timestamp: Timestamp,
+    timestamp: Timestamp,
     /// The text of the timestamp.
-    date: Cow<'a, str>,
+    pub(super) date: Cow<'a, str>,
     /// Names in lower case, separated by semicolons.
     pub(super) signed_headers: Cow<'a, str>,
     pub(super) signature: [u8; 32],
@@ -151,13 +152,13 @@ impl<'a> Presented<'a> {
             region,
             service,
         } = &self.scope;
-        if self.date.get(..8) != Some(day) {
+        if self.date.get(..8) != Some(day.as_str()) {
             return Err(Refusal::ScopeDay {
-                day: day.clone(),
+                day: day.to_string(),
                 timestamp: self.timestamp.to_string(),
             });
         }
-        if !is_region(region) || policy.region.is_some_and(|only| only != region) {
+        if !is_region(region) || policy.region.is_some_and(|only| only != region.as_str()) {
             return Err(Refusal::ScopeRegion);
         }
         if !policy.services.contains(&service.as_str()) {
@@ -199,7 +200,7 @@ impl<'a> Parts<'a> {
     }
 }
 
-fn parse_credential(text: &str) -> Result<(String, Scope), Refusal> {
+fn parse_credential(text: &str) -> Result<(SmolStr, Scope), Refusal> {
     let mut parts = text.split('/');
     let [
         Some(id),
@@ -220,11 +221,11 @@ fn parse_credential(text: &str) -> Result<(String, Scope), Refusal> {
         return Err(Refusal::ScopeTerminator);
     }
     let scope = Scope {
-        day: day.to_owned(),
-        region: region.to_owned(),
-        service: service.to_owned(),
+        day: day.into(),
+        region: region.into(),
+        service: service.into(),
     };
-    Ok((id.to_owned(), scope))
+    Ok((id.into(), scope))
 }
 
 fn parse_expires(text: &str) -> Result<u32, Refusal> {

@@ -5,6 +5,8 @@
 
 use std::borrow::Cow;
 
+use smallvec::SmallVec;
+
 use super::head::RequestHead;
 use super::refusal::Refusal;
 use crate::protocol::json::{JSON_1_1_CONTENT_TYPE, JSON_CONTENT_TYPE};
@@ -12,6 +14,9 @@ use crate::protocol::rest::REST_CONTENT_TYPE;
 
 /// A signed header: its name in lower case, and its value.
 pub(super) type SignedHeader<'a> = (&'a str, &'a [u8]);
+
+/// Holds the headers that an SDK signs without an allocation.
+type SignedHeaders<'a> = SmallVec<[SignedHeader<'a>; 12]>;
 
 /// Content types of the Query protocol that a client need not sign.
 const FORM_CONTENT_TYPES: [&str; 2] = [
@@ -24,9 +29,9 @@ const FORM_CONTENT_TYPES: [&str; 2] = [
 pub(super) fn signed_headers<'a>(
     head: &RequestHead<'a>,
     names: &'a str,
-) -> Result<Vec<SignedHeader<'a>>, Refusal> {
+) -> Result<SignedHeaders<'a>, Refusal> {
     // A valid list has no more names than the request has headers.
-    let mut signed: Vec<SignedHeader<'a>> = Vec::with_capacity(head.headers.len());
+    let mut signed = SignedHeaders::new();
     for name in names.split(';') {
         let is_name = !name.is_empty() && !name.bytes().any(|byte| byte.is_ascii_uppercase());
         if !is_name || signed.last().is_some_and(|(previous, _)| *previous >= name) {

@@ -1,5 +1,7 @@
 //! The scope of a signature, and the scopes that are accepted.
 
+use smol_str::SmolStr;
+
 /// How far a signature's date may be from our clock, in ms: AWS's 15 minutes.
 pub const SKEW_LIMIT_MS: u64 = 900_000;
 
@@ -21,7 +23,7 @@ pub struct Policy<'a> {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Scope {
     /// Eight digits.
-    pub(super) day: String,
-    pub(super) region: String,
-    pub(super) service: String,
+    pub(super) day: SmolStr,
+    pub(super) region: SmolStr,
+    pub(super) service: SmolStr,
 }

@@ -27,9 +27,9 @@ impl Signer {
         let day = &date[..8];
         let credential = format!("{id}/{day}/{region}/{service}/aws4_request");
         let scope = Scope {
-            day: day.to_owned(),
-            region: region.to_owned(),
-            service: service.to_owned(),
+            day: day.into(),
+            region: region.into(),
+            service: service.into(),
         };
         Self {
             prefix: format!("{ALGORITHM} Credential={credential}, SignedHeaders="),

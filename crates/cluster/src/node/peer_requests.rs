@@ -109,9 +109,10 @@ impl PeerRequestHandler {
         }
         let memory = self.view.router.body_memory();
         // Small bodies get memory even while large ones wait for the disks.
-        let Some(_permit) = memory.take(body_bytes) else {
+        let permit = (body_bytes > 0).then(|| memory.take(body_bytes));
+        if matches!(permit, Some(None)) {
             return refused(wire::Reason::Overloaded, 0);
-        };
+        }
         let now = Instant::now();
         let wait_until = (!wait.is_zero()).then(|| now + wait.min(WAIT_MAX));
         let consumer = Consumer::from_wire(consumer);

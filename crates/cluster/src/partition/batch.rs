@@ -3,7 +3,7 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use hikyaku_queue::{
     Command, FormatLevel, HeldTime, HoldHead, Operation, SHORT_DELAY_MAX_MS, encode_dated_head,
-    encode_head, encode_head_with_level, encode_hold_head, encode_step_head,
+    encode_head, encode_head_of, encode_head_with_level, encode_hold_head, encode_step_head,
 };
 use hikyaku_raft::SHARED_BODY_BYTES;
 
@@ -46,6 +46,17 @@ pub struct EntryTime {
     pub sets_held: Option<(HeldTime, FormatLevel)>,
 }
 
+impl EntryTime {
+    /// Whether the entry needs only its log time and its unchanged commands.
+    fn is_plain(&self) -> bool {
+        self.day_margin_ms == 0
+            && !self.sets_day
+            && self.sets_level.is_none()
+            && self.step_at_level.is_none()
+            && self.sets_held.is_none()
+    }
+}
+
 /// The delays of an operation's messages that end by the time of day, in ms.
 pub fn long_delays(operation: &mut Operation) -> impl Iterator<Item = &mut u64> {
     let (sent, delivered): (&mut [_], &mut [_]) = match operation {
@@ -77,31 +88,10 @@ impl Batch {
                 _ => bodies.extend(stamp_all(&call.bodies, sent_at_ms)),
             }
         }
-        let mut commands: Vec<Command> = calls.iter().map(|call| call.command.clone()).collect();
-        if time.day_margin_ms > 0 {
-            for command in &mut commands {
-                for delay_ms in long_delays(&mut command.operation) {
-                    *delay_ms = delay_ms.saturating_add(time.day_margin_ms);
-                }
-            }
-        }
-        let head = if let Some((held, level)) = time.sets_held {
-            let head = HoldHead {
-                now: time.now_ms,
-                day_offset_ms: time.day_offset_ms,
-                is_step: time.step_at_level.is_some(),
-                level,
-                held,
-            };
-            encode_hold_head(head, &commands)
-        } else if let Some(level) = time.step_at_level {
-            encode_step_head(time.now_ms, time.day_offset_ms, level, &commands)
-        } else if let Some(level) = time.sets_level {
-            encode_head_with_level(time.now_ms, time.day_offset_ms, level, &commands)
-        } else if time.sets_day {
-            encode_dated_head(time.now_ms, time.day_offset_ms, &commands)
+        let head = if time.is_plain() {
+            encode_head_of(time.now_ms, calls.iter().map(|call| &call.command))
         } else {
-            encode_head(time.now_ms, &commands)
+            encode_head_with_settings(&calls, time)
         };
         let head = head.into();
         Self {
@@ -109,6 +99,34 @@ impl Batch {
             bodies,
             calls,
         }
+    }
+}
+
+/// The head of an entry that changes the partition's clocks or level, or the delays of its commands.
+fn encode_head_with_settings(calls: &[Call], time: EntryTime) -> Vec<u8> {
+    let mut commands: Vec<Command> = calls.iter().map(|call| call.command.clone()).collect();
+    for command in &mut commands {
+        for delay_ms in long_delays(&mut command.operation) {
+            *delay_ms = delay_ms.saturating_add(time.day_margin_ms);
+        }
+    }
+    if let Some((held, level)) = time.sets_held {
+        let head = HoldHead {
+            now: time.now_ms,
+            day_offset_ms: time.day_offset_ms,
+            is_step: time.step_at_level.is_some(),
+            level,
+            held,
+        };
+        encode_hold_head(head, &commands)
+    } else if let Some(level) = time.step_at_level {
+        encode_step_head(time.now_ms, time.day_offset_ms, level, &commands)
+    } else if let Some(level) = time.sets_level {
+        encode_head_with_level(time.now_ms, time.day_offset_ms, level, &commands)
+    } else if time.sets_day {
+        encode_dated_head(time.now_ms, time.day_offset_ms, &commands)
+    } else {
+        encode_head(time.now_ms, &commands)
     }
 }
 

@@ -33,7 +33,7 @@ use std::time::Duration;
 
 use hikyaku_backoff::Backoff;
 use hikyaku_proto::node as wire;
-use hikyaku_queue::{Command, FormatLevel, Operation, PartitionId, Reply, RequestId};
+use hikyaku_queue::{CommandRef, FormatLevel, Operation, PartitionId, Reply, RequestId};
 use hikyaku_raft::Peers;
 use opentelemetry::Context;
 use tokio::sync::mpsc;
@@ -237,12 +237,12 @@ impl Router {
             // `not_after` is in log time and never changes, so the log time must be known before the first
             // attempt.
             if command.is_none() {
-                command = route.now_ms().map(|now_ms| Command {
+                command = route.now_ms().map(|now_ms| CommandRef {
                     request_id,
                     not_after: now_ms + millis(deadline - Instant::now().min(deadline)),
                     queue: request.queue,
                     descriptor_version: request.descriptor_version,
-                    operation: request.operation.clone(),
+                    operation: &request.operation,
                 });
             }
             if let Some(command) = &command {
@@ -334,7 +334,7 @@ impl Router {
     async fn attempt(
         &self,
         route: &PartitionRoute,
-        command: &Command,
+        command: &CommandRef<'_>,
         (request, memory): (&Request, &BodyMemory),
         (wait_until, deadline): (Option<Instant>, Instant),
         leader: Option<u64>,
@@ -350,7 +350,7 @@ impl Router {
                 let bodies = request.bodies.clone();
                 let consumer = request.consumer.clone();
                 let submitted = handle.submit(
-                    command.clone(),
+                    command.to_command(),
                     bodies,
                     wait_until,
                     consumer,
@@ -374,7 +374,7 @@ impl Router {
     async fn attempt_remote(
         &self,
         leader: u64,
-        command: &Command,
+        command: &CommandRef<'_>,
         (request, memory): (&Request, &BodyMemory),
         (wait_until, deadline): (Option<Instant>, Instant),
         span: Option<&Context>,

@@ -20,6 +20,7 @@ use hikyaku_identity::SESSION_KEY_PREFIX;
 use hikyaku_metadata::{AccessKeyState, RecordKeyUse, SealingKeys, TenantId, TenantState};
 use http::header::{AUTHORIZATION, HOST};
 use http::request::Parts;
+use smallvec::SmallVec;
 
 use crate::auth::key_holder::{KeyError, KeyHolder};
 use crate::auth::key_users::KeyUsers;
@@ -27,6 +28,9 @@ use crate::auth::opened_keys::{OpenedKeys, StoredKey};
 use crate::auth::sessions::Sessions;
 use crate::auth::tenant::Tenant;
 use crate::http::link::is_link;
+
+/// An SDK behind a proxy sends fewer headers than this.
+const USUAL_HEADERS_MAX: usize = 24;
 
 /// Who may make requests.
 pub struct Access(Kind);
@@ -216,7 +220,7 @@ impl Keys {
         node: Option<&Node>,
     ) -> Result<CheckedHead, KeyError> {
         let headers = request.headers.iter();
-        let mut headers: Vec<(&str, &[u8])> = headers
+        let mut headers: SmallVec<[(&str, &[u8]); USUAL_HEADERS_MAX]> = headers
             .map(|(name, value)| (name.as_str(), value.as_bytes()))
             .collect();
         let claim = match self.claim(request, &headers, services) {

@@ -16,6 +16,7 @@ use super::{Gateway, NO_HOST};
 use crate::http::client::RequestSource;
 use crate::http::connection::{self, ConnectionEnd, RequestBody, Response};
 use crate::http::listener::{Listener, TcpPort};
+use crate::http::responses::reuse_headers;
 use crate::http::timeouts::Phase;
 use crate::http::tls;
 use crate::limits::connections::{ConnectionLimits, CountedConnection};
@@ -217,7 +218,7 @@ impl Gateway {
         Io: AsyncRead + AsyncWrite + Send + Unpin + 'static,
     {
         let stop = admitted.closing();
-        let handler = |parts: Parts, body: RequestBody| {
+        let handler = |mut parts: Parts, body: RequestBody| {
             let stop = stop.clone();
             let gateway = self;
             let direct = RequestSource {
@@ -227,9 +228,11 @@ impl Gateway {
             };
             // Boxed, so that an unused connection does not take memory for the future of the largest action.
             let answer: PendingAnswer<'_> = Box::pin(async move {
-                gateway
+                let response = gateway
                     .respond(&parts, body, direct, phase, admitted, stop)
-                    .await
+                    .await;
+                reuse_headers(&mut parts.headers);
+                response
             });
             answer
         };

@@ -1,19 +1,39 @@
 //! HTTP responses.
 
+use std::cell::Cell;
+
 use bytes::Bytes;
 use hikyaku_aws::protocol::Reply;
 use hikyaku_aws::protocol::json::JSON_CONTENT_TYPE;
-use http::header::{CONTENT_TYPE, HeaderValue};
+use http::header::{CONTENT_TYPE, HeaderMap, HeaderValue};
 use http_body_util::Full;
 
 use crate::http::connection::Response;
 
 const REQUEST_ID: http::HeaderName = http::HeaderName::from_static("x-amzn-requestid");
 
+/// A larger map is not reused, because a connection keeps the map of its last response.
+const REUSED_HEADERS_MAX: usize = 24;
+
+thread_local! {
+    /// An empty map, for the next response.
+    static SPARE_HEADERS: Cell<HeaderMap> = Cell::default();
+}
+
+/// Keeps the memory of a request's headers for a later response. hyper reuses the map of a response for the next request, so the maps
+/// circulate.
+pub(crate) fn reuse_headers(headers: &mut HeaderMap) {
+    if headers.capacity() <= REUSED_HEADERS_MAX {
+        headers.clear();
+        SPARE_HEADERS.set(std::mem::take(headers));
+    }
+}
+
 /// The response of an action that succeeded, in the JSON protocol.
 pub(crate) fn success(request_id: &str, body: Bytes) -> Response {
     let mut response = Response::new(Full::new(body));
     let headers = response.headers_mut();
+    *headers = SPARE_HEADERS.take();
     headers.insert(REQUEST_ID, header_value(request_id));
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(JSON_CONTENT_TYPE));
     response

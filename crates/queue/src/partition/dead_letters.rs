@@ -165,7 +165,7 @@ impl Partition {
             }
             // The leader may have passed the deadline while this entry was committed, and found the target empty.
             let more = Effects {
-                deadline_changed: vec![target],
+                deadline_changed: [target].into(),
                 ..effects(target, slice, None, now)
             };
             outcome.effects.add(more);

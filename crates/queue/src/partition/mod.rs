@@ -426,8 +426,8 @@ impl Partition {
             },
             // Waiting long polls of a deleted queue must be answered.
             None => Effects {
-                receivable: vec![queue],
-                deadline_changed: vec![queue],
+                receivable: [queue].into(),
+                deadline_changed: [queue].into(),
                 ..Effects::default()
             },
         };

@@ -30,7 +30,7 @@ fn the_receive_beyond_the_limit_moves_the_message() {
     let first = queue.receive_with(2 * SECOND, 1, Some(0), None).remove(0);
     queue.receive_with(3 * SECOND, 1, Some(0), None);
     assert!(queue.receive(4 * SECOND, 1).is_empty());
-    assert_eq!(queue.effects.receivable, [DEAD]);
+    assert_eq!(queue.effects.receivable[..], [DEAD]);
 
     queue.descriptor = dead;
     let letter = queue.receive(5 * SECOND, 1).remove(0);

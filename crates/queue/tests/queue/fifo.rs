@@ -25,7 +25,7 @@ fn nothing_behind_an_in_flight_message_is_delivered() {
     assert!(queue.receive(3, 10).is_empty());
     assert_eq!(queue.counts(3), (1, 1, 0));
     queue.delete(4, head.receipt).unwrap();
-    assert_eq!(queue.effects.receivable, [QUEUE]);
+    assert_eq!(queue.effects.receivable[..], [QUEUE]);
     assert_eq!(queue.receive_texts(4, 10), ["a2"]);
 }
 
@@ -133,7 +133,7 @@ fn the_queues_delay_is_retroactive() {
         Some(10 * SECOND)
     );
     queue.put(3 * SECOND, |descriptor| descriptor.delay_ms = 0);
-    assert_eq!(queue.effects.receivable, [QUEUE]);
+    assert_eq!(queue.effects.receivable[..], [QUEUE]);
     assert_eq!(queue.receive_texts(3 * SECOND, 1), ["a1"]);
 }
 

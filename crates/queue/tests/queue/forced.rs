@@ -48,7 +48,7 @@ fn a_released_message_is_visible_at_once_and_its_receive_counts() {
         let command = release(&mut queue, &held);
         let reply = queue.apply_forced(2, command);
         assert_eq!(reply, Reply::VisibilityChanged(vec![Ok(())]));
-        assert_eq!(queue.effects.receivable, [QUEUE]);
+        assert_eq!(queue.effects.receivable[..], [QUEUE]);
         assert_eq!(queue.receive(2, 1)[0].receive_count, 2);
     }
 }

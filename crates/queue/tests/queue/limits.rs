@@ -57,7 +57,7 @@ fn a_delete_frees_a_slot_and_wakes_the_polls() {
         assert!(!queue.partition.is_over_in_flight_limit(QUEUE, 0));
         assert_eq!(queue.partition.next_deadline(QUEUE, 0), Some(30 * SECOND));
         queue.delete(1, first[0].receipt).unwrap();
-        assert_eq!(queue.effects.receivable, [QUEUE]);
+        assert_eq!(queue.effects.receivable[..], [QUEUE]);
         assert_eq!(queue.receive_texts(1, 10), ["m2"]);
     }
 }
@@ -70,7 +70,7 @@ fn removing_a_limit_wakes_the_polls() {
         queue.receive(0, 1);
         assert!(queue.partition.held(QUEUE, 0) > 0);
         queue.set_option(0, limit.0, None);
-        assert_eq!(queue.effects.receivable, [QUEUE]);
+        assert_eq!(queue.effects.receivable[..], [QUEUE]);
         assert_eq!(queue.partition.held(QUEUE, 0), 0);
     }
 }

@@ -83,7 +83,7 @@ fn a_message_comes_back_as_a_new_one() {
         let mut pair = Pair::with_letters(kind, &["m1"]);
         pair.order(HOUR, None);
         assert_eq!(pair.move_back(HOUR, 10), moved(1, 1, true), "{kind:?}");
-        assert_eq!(pair.queue.effects.receivable, [QUEUE]);
+        assert_eq!(pair.queue.effects.receivable[..], [QUEUE]);
         assert_eq!(pair.queue.counts(HOUR), (0, 0, 0));
         pair.turn();
         // Retention counts anew: after the first one's end it is still there.

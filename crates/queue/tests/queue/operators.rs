@@ -66,7 +66,7 @@ fn a_message_group_goes_on_when_its_blocking_message_is_removed() {
     assert!(queue.receive(2, 10).is_empty());
     let removed = remove(&mut queue, 3, vec![chosen(held.name, Some("a"))]);
     assert_eq!(removed, [true]);
-    assert_eq!(queue.effects.receivable, [QUEUE]);
+    assert_eq!(queue.effects.receivable[..], [QUEUE]);
     assert_eq!(queue.receive_texts(4, 10), ["a2"]);
     // Its consumer is told the same as after another delete.
     assert_eq!(queue.delete(5, held.receipt), Ok(()));
@@ -148,7 +148,7 @@ fn a_paused_queue_takes_sends_and_deletes_and_hands_nothing_out() {
             .all(|(_, why)| *why == WaitsFor::Resume)
     );
     queue.put(6, |descriptor| descriptor.paused.queue = false);
-    assert_eq!(queue.effects.receivable, [QUEUE], "long polls go on");
+    assert_eq!(queue.effects.receivable[..], [QUEUE], "long polls go on");
     assert_eq!(queue.receive_texts(7, 10), ["two", "three"]);
 }
 
@@ -170,7 +170,7 @@ fn a_paused_message_group_leaves_the_others_alone() {
         [WaitsFor::Resume, WaitsFor::Resume, WaitsFor::Deletion]
     );
     queue.put(5, |descriptor| descriptor.paused = Paused::default());
-    assert_eq!(queue.effects.receivable, [QUEUE]);
+    assert_eq!(queue.effects.receivable[..], [QUEUE]);
     assert_eq!(queue.receive_texts(6, 10), ["a1", "a2"]);
 }
 

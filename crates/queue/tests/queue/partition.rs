@@ -155,11 +155,11 @@ fn a_deleted_queue_is_gone_and_does_not_come_back() {
     queue.send(0, &["one"]);
     queue.put(1, |descriptor| descriptor.state = QueueState::Deleted);
     assert_eq!(
-        queue.effects.receivable,
+        queue.effects.receivable[..],
         [QUEUE],
         "parked long polls must learn of it"
     );
-    assert_eq!(queue.effects.deadline_changed, [QUEUE]);
+    assert_eq!(queue.effects.deadline_changed[..], [QUEUE]);
     assert!(queue.partition.is_gone(QUEUE));
     assert!(queue.partition.live_runs().is_empty());
     queue.apply(2, Operation::PutDescriptor(old));
@@ -179,7 +179,7 @@ fn long_polls_learn_of_a_deletion_before_the_queue_was_ever_here() {
         ..descriptor(QueueId(8), QueueKind::Standard)
     };
     queue.put(0, |_| ());
-    assert_eq!(queue.effects.receivable, [QueueId(8)]);
+    assert_eq!(queue.effects.receivable[..], [QueueId(8)]);
     assert!(queue.partition.is_gone(QueueId(8)));
 }
 

@@ -16,7 +16,7 @@ fn a_delete_is_late_only_after_the_timeout_and_its_extensions() {
             assert_eq!(result.is_err(), kind == FIFO && is_late);
             let processing_ms = deleted_at - SECOND;
             assert_eq!(
-                queue.effects.processing.deletions,
+                queue.effects.processing.deletions[..],
                 [Deletion {
                     processing_ms,
                     timeout_ms: 30 * SECOND,

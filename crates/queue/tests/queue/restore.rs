@@ -82,7 +82,7 @@ fn the_mark_outlasts_an_idle_slice_and_a_checkpoint() {
     let mut queue = finalized(FIFO);
     assert_eq!(queue.apply(0, waiting(&[])), Reply::Restored { mark: 0 });
     queue.apply(0, waiting(&[1, 5]));
-    assert_eq!(queue.effects.receivable, [QUEUE]);
+    assert_eq!(queue.effects.receivable[..], [QUEUE]);
     for delivery in queue.receive(0, 10) {
         queue.delete(0, delivery.receipt).unwrap();
     }

@@ -117,7 +117,7 @@ fn an_older_handle_re_times_and_the_change_is_not_remembered() {
     let first = queue.receive(0, 1)[0].receipt;
     assert_eq!(queue.receive(30 * SECOND, 1).len(), 1);
     assert_eq!(queue.change(31 * SECOND, first, 0), Ok(()));
-    assert_eq!(queue.effects.receivable, [QUEUE]);
+    assert_eq!(queue.effects.receivable[..], [QUEUE]);
     let third = queue.receive(31 * SECOND, 1).remove(0);
     assert_eq!((third.receive_count, third.deadline), (3, 61 * SECOND));
 }
@@ -184,7 +184,7 @@ fn refuses_receives_at_the_in_flight_limit_until_one_is_deleted() {
     assert!(!queue.partition.has_candidate(QUEUE, 2));
     assert!(queue.partition.is_over_in_flight_limit(QUEUE, 2));
     queue.delete(3, held[0].receipt).unwrap();
-    assert_eq!(queue.effects.receivable, [QUEUE]);
+    assert_eq!(queue.effects.receivable[..], [QUEUE]);
     assert_eq!(queue.receive_texts(3, 10), ["three"]);
 }
 
@@ -195,7 +195,7 @@ fn tells_the_leader_when_to_look_again() {
     let mut delayed = message("delayed");
     delayed.delay_ms = Some(5 * SECOND);
     queue.send_messages(0, vec![delayed, message("prompt")]);
-    assert_eq!(queue.effects.deadline_changed, [QUEUE]);
+    assert_eq!(queue.effects.deadline_changed[..], [QUEUE]);
     queue.receive(SECOND, 1);
     assert_eq!(
         queue.partition.next_deadline(QUEUE, SECOND),

@@ -28,7 +28,7 @@ fn received(now: u64) -> (Queue, Command, Vec<Delivery>) {
 fn comes_back_uncounted() {
     let (mut queue, receive, unread) = received(5);
     queue.return_unread(6, &receive, &unread);
-    assert_eq!(queue.effects.receivable, [QUEUE]);
+    assert_eq!(queue.effects.receivable[..], [QUEUE]);
     let read = queue.receive(7, 1).remove(0);
     assert_eq!((read.receive_count, read.first_received_at), (1, 7));
     assert_ne!(

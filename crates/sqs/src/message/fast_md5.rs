@@ -7,6 +7,8 @@
 use std::cmp::Reverse;
 use std::hint::black_box;
 
+use smallvec::{SmallVec, smallvec};
+
 const BLOCK_BYTES: usize = 64;
 const LENGTH_BYTES: usize = 8;
 const INITIAL_STATE: [u32; 4] = [0x6745_2301, 0xefcd_ab89, 0x98ba_dcfe, 0x1032_5476];
@@ -49,14 +51,14 @@ pub(super) fn digest(bytes: &[u8]) -> [u8; 16] {
 }
 
 /// The digest of each slice.
-pub(super) fn digest_all(slices: &[&[u8]]) -> Vec<[u8; 16]> {
+pub(super) fn digest_all(slices: &[&[u8]]) -> SmallVec<[[u8; 16]; 1]> {
     if slices.len() < VECTOR_LANES || slices.iter().any(|bytes| bytes.len() > LANE_BYTES_MAX) {
         return slices.iter().map(|bytes| digest(bytes)).collect();
     }
     // With the longest first, the lanes that are still in use are the first ones.
     let mut ordered: Vec<_> = slices.iter().copied().enumerate().collect();
     ordered.sort_unstable_by_key(|(_, bytes)| Reverse(padded_blocks(bytes)));
-    let mut digests = vec![[0; 16]; slices.len()];
+    let mut digests = smallvec![[0; 16]; slices.len()];
     let mut words = [[0; LANES]; 16];
     for lanes in ordered.chunks(LANES) {
         let mut states = INITIAL_STATE.map(|word| [word; LANES]);
@@ -189,7 +191,7 @@ mod tests {
                 .iter()
                 .map(|bytes| <[u8; 16]>::from(Md5::digest(bytes)));
             assert_eq!(
-                super::digest_all(&slices[..count]),
+                super::digest_all(&slices[..count]).into_vec(),
                 Vec::from_iter(expected)
             );
         }

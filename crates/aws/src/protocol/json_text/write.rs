@@ -6,8 +6,8 @@ use serde_json::{Error, Result};
 
 use super::strings::write_string;
 
-/// Holds the response to a single send without growing.
-const FIRST_BUFFER_BYTES: usize = 256;
+/// Holds the response to a single send, or to a receive of one small message, without growing.
+const FIRST_BUFFER_BYTES: usize = 512;
 
 /// The JSON text of a value. One with tuples, enum data or keys that are not strings is left to `serde_json`.
 pub(crate) fn to_vec(value: &impl Serialize) -> Result<Vec<u8>> {

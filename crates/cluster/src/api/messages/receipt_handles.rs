@@ -1,20 +1,18 @@
 //! Deletes and changes of visibility. Each goes to the partition that its receipt handle names.
 
-use std::collections::BTreeMap;
-
 use futures_util::future::join_all;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{
-    ChangeVisibilityError, DeleteError, Operation, PartitionId, ReceiptHandle, Reply,
-    VisibilityChange,
+    ChangeVisibilityError, DeleteError, Operation, ReceiptHandle, Reply, VisibilityChange,
 };
+use smallvec::SmallVec;
 
 use super::{HandleError, unexpected};
 use crate::node::Node;
-use crate::router::CallError;
+use crate::router::{CallError, PartReply};
 
 /// Handles of one partition, with their places in the request.
-type Opened = Vec<(usize, ReceiptHandle)>;
+type Opened = [(usize, ReceiptHandle)];
 
 impl Node {
     /// Deletes messages by their receipt handles: one result each.
@@ -62,61 +60,54 @@ impl Node {
         operation: impl Fn(&Opened) -> Operation,
         read: impl Fn(Reply) -> Result<Vec<Result<(), E>>, CallError>,
     ) -> Vec<Result<(), HandleError<E>>> {
-        let (mut results, by_partition) = self.open_handles(queue, handles);
-        let is_split = by_partition.len() > 1;
-        let calls = by_partition.iter().map(|(partition, opened)| {
-            let request = self.request(queue, *partition, operation(opened));
-            self.call_for_batch(request, is_split)
-        });
-        let answers = join_all(calls).await;
-        for (opened, reply) in by_partition.values().zip(answers) {
-            match reply.and_then(|response| read(response.reply)) {
-                Ok(answers) => {
-                    for ((place, _), answer) in opened.iter().zip(answers) {
-                        results[*place] = answer.map_err(HandleError::Refused);
-                    }
+        let opened = self.open_handles(queue, handles);
+        let mut results = Vec::from_iter(handles.iter().map(|_| Err(HandleError::Invalid)));
+        let mut store = |part: &Opened, response: Result<PartReply, CallError>| match response
+            .and_then(|response| read(response.reply))
+        {
+            Ok(answers) => {
+                for ((place, _), answer) in part.iter().zip(answers) {
+                    results[*place] = answer.map_err(HandleError::Refused);
                 }
-                Err(error) => {
-                    for (place, _) in opened {
-                        results[*place] = Err(HandleError::Call(error));
-                    }
+            }
+            Err(error) => {
+                for (place, _) in part {
+                    results[*place] = Err(HandleError::Call(error));
                 }
+            }
+        };
+        let request = |part: &Opened| self.request(queue, part[0].1.partition, operation(part));
+        let parts: SmallVec<[&Opened; 1]> = opened
+            .chunk_by(|(_, one), (_, next)| one.partition == next.partition)
+            .collect();
+        if let [only] = parts[..] {
+            store(only, self.call_for_batch(request(only), false).await);
+        } else {
+            let calls = parts
+                .iter()
+                .map(|part| self.call_for_batch(request(part), true));
+            let responses = join_all(calls).await;
+            for (part, response) in parts.iter().zip(responses) {
+                store(part, response);
             }
         }
         results
     }
 
-    /// Opens sealed handles of one queue. Returns a result for each handle, with the invalid ones filled in,
-    /// and the valid handles by partition.
-    #[expect(
-        clippy::type_complexity,
-        reason = "two results of one loop, taken apart at once"
-    )]
-    fn open_handles<E: std::error::Error>(
-        &self,
-        queue: &QueueRecord,
-        handles: &[&str],
-    ) -> (
-        Vec<Result<(), HandleError<E>>>,
-        BTreeMap<PartitionId, Opened>,
-    ) {
-        let mut results = Vec::with_capacity(handles.len());
-        let mut by_partition: BTreeMap<_, Opened> = BTreeMap::new();
-        let even_share = handles.len() / queue.descriptor.spread.len();
-        let sealer = self.catalogue().sealer();
+    /// Opens the valid handles of one queue, and orders them by partition.
+    fn open_handles(&self, queue: &QueueRecord, handles: &[&str]) -> Vec<(usize, ReceiptHandle)> {
+        let Some(sealer) = self.catalogue().sealer() else {
+            return Vec::new();
+        };
+        let mut opened = Vec::with_capacity(handles.len());
         for (place, text) in handles.iter().enumerate() {
-            let opened = sealer.as_ref().and_then(|sealer| sealer.open(text).ok());
-            match opened.filter(|handle| handle.queue == queue.descriptor.id) {
-                Some(handle) => {
-                    by_partition
-                        .entry(handle.partition)
-                        .or_insert_with(|| Vec::with_capacity(even_share))
-                        .push((place, handle));
-                    results.push(Ok(()));
-                }
-                None => results.push(Err(HandleError::Invalid)),
+            if let Ok(handle) = sealer.open(text)
+                && handle.queue == queue.descriptor.id
+            {
+                opened.push((place, handle));
             }
         }
-        (results, by_partition)
+        opened.sort_by_key(|(_, handle)| handle.partition);
+        opened
     }
 }

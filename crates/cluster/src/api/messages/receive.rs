@@ -186,10 +186,12 @@ pub(super) struct Receive<'a> {
 
 impl Receive<'_> {
     async fn run(&self) -> Result<Vec<Delivered>, ReceiveError> {
-        let partitions: Vec<PartitionId> = self.queue.visited().collect();
-        if let [only] = partitions[..] {
+        let is_spread = self.queue.visited().nth(1).is_some();
+        let first = self.queue.visited().next();
+        if let Some(only) = first.filter(|_| !is_spread) {
             return self.receive_from_one(only).await;
         }
+        let partitions = self.queue.visited().collect();
         // Boxed, because it would enlarge the future that every receive copies.
         Box::pin(self.receive_from_spread(partitions)).await
     }

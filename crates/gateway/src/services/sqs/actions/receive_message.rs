@@ -19,6 +19,7 @@ use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::message::md5::Md5Hex;
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::queue_name::QueueName;
+use smallvec::SmallVec;
 
 use crate::limits::tenant_limits::admit_long_poll;
 use crate::services::sqs::actions::attributes::{facts_of, to_ms};
@@ -33,7 +34,7 @@ pub(super) async fn run(request: ReceiveMessage<'_>, call: &Call<'_>) -> Result<
     call.metrics.messages.received(&queue, received.len());
     count_batch(call, &queue, RequestClass::Receive, received.len());
     call.keep(received.iter().map(|message| message.permit.clone()));
-    let sources: Vec<Option<QueueArn>> = received
+    let sources: SmallVec<[Option<QueueArn>; 1]> = received
         .iter()
         .map(|message| source_of(message, &queue, call))
         .collect();

@@ -8,6 +8,7 @@ use hikyaku_sqs::actions::send_message::{SendMessage, SendMessageResponse};
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::message::CheckedMessage;
 use hikyaku_sqs::message::stored::MessageId;
+use smallvec::SmallVec;
 
 use crate::services::sqs::actions::attributes::{facts_of, to_ms};
 use crate::services::sqs::actions::storage_quota::{self, size_bytes};
@@ -52,7 +53,7 @@ pub(super) fn outgoing(
         let stored = message.to_stored(MessageId(id), sender_id);
         (prefix.len() + stored.encoded_len(), prefix, stored)
     });
-    let stored: Vec<_> = stored.collect();
+    let stored: SmallVec<[_; 1]> = stored.collect();
     let mut bodies = Vec::with_capacity(stored.iter().map(|(bytes, ..)| bytes).sum());
     for (_, prefix, stored) in &stored {
         bodies.extend_from_slice(prefix);
