@@ -48,10 +48,12 @@ pub use batch::{
     BATCH_SIZE_MAX, ByteLimit, MESSAGE_OVERHEAD_BYTES, RECEIVE_BYTES, SQS_BATCH_SIZE, batch_weight,
 };
 pub use codec::DecodeError;
-pub use command::{
-    ChosenMessage, Command, CommandRef, HoldHead, LATEST_LOG_TIME, Operation, VisibilityChange,
-    decode_head, encode_dated_head, encode_head, encode_head_of, encode_head_with_level,
+pub use command::head::{
+    HoldHead, decode_head, encode_dated_head, encode_head, encode_head_of, encode_head_with_level,
     encode_hold_head, encode_step_head, is_dated_head,
+};
+pub use command::{
+    ChosenMessage, Command, CommandRef, LATEST_LOG_TIME, Operation, VisibilityChange,
 };
 pub use descriptor::{
     DeduplicationScope, Descriptor, MoveOrder, Paused, QueueKind, QueueState, Redrive,

@@ -17,6 +17,7 @@ mod member_addresses;
 mod memory_monitor;
 mod peer_requests;
 mod quarantine_cleanup;
+mod rejections;
 mod restart_monitor;
 mod settings;
 mod settings_sync;

@@ -23,8 +23,9 @@ use crate::limits::body_memory::{BodyMemory, BodyPermit};
 use crate::limits::response_room::ResponseRoom;
 use crate::limits::tenants::reports::DemandReports;
 use crate::metadata::cluster_view::ClusterView;
-use crate::metadata::control_plane::{ControlUnavailable, NotHere};
+use crate::metadata::control_plane::ControlUnavailable;
 use crate::metadata::dissemination::Dissemination;
+use crate::node::rejections::{malformed, refused, retry, retry_elsewhere};
 use crate::partition::{DELIVERED_MAX, NoRoom, SubmitError};
 use crate::receive_guard::UnreadReceive;
 use crate::router::counts::counts_to_wire;
@@ -198,20 +199,6 @@ impl PeerRequestHandler {
     }
 }
 
-fn retry(leader_node: Option<u64>, no_effect: bool) -> SubmitResult {
-    SubmitResult::Retry(wire::Retry {
-        leader_node: leader_node.unwrap_or(0),
-        no_effect,
-    })
-}
-
-fn refused(reason: wire::Reason, needed_bytes: u64) -> SubmitResult {
-    SubmitResult::Refused(wire::Refused {
-        reason: reason.into(),
-        needed_bytes,
-    })
-}
-
 /// A reply that keeps the memory of its bodies counted until the response is written.
 struct CountedReply {
     reply: Vec<u8>,
@@ -224,21 +211,9 @@ impl AsRef<[u8]> for CountedReply {
     }
 }
 
-fn malformed(what: impl std::fmt::Display) -> SubmitResult {
-    tracing::error!(%what, "failed to decode a command from another node");
-    retry(None, true)
-}
-
 /// Whether the command would change the address or the certificate of another node than the sender.
 fn speaks_for_another(envelope: &Envelope, sender: u64) -> bool {
     matches!(&envelope.command, metadata::Command::JoinNode(join) if join.node != sender)
-}
-
-fn retry_elsewhere(not_here: NotHere) -> wire::Retry {
-    wire::Retry {
-        leader_node: not_here.leader_node.unwrap_or(0),
-        no_effect: not_here.no_effect,
-    }
 }
 
 impl NodeCalls for PeerRequestHandler {

@@ -37,7 +37,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::applied::Applied;
 use crate::codec::DecodeError;
-use crate::command::{Command, Head, Operation, read_head};
+use crate::command::head::{Head, read_head};
+use crate::command::{Command, Operation};
 use crate::descriptor::{Descriptor, QueueState};
 use crate::format::{Feature, FormatLevel};
 use crate::held_time::{ClockCorrection, HeldTime};
