@@ -172,7 +172,8 @@ pub fn last_of(request: &Request) -> Option<LogId> {
     last.or(request.prev_log_id)
 }
 
-fn has_uncommitted_entries(request: &Request) -> bool {
+/// Whether the leader had not committed all entries of a request when it made the request.
+pub fn has_uncommitted_entries(request: &Request) -> bool {
     !request.entries.is_empty() && last_of(request) > request.leader_commit
 }
 

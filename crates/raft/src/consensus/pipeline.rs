@@ -39,7 +39,7 @@ use tokio::time::Instant;
 
 use crate::consensus::codec;
 use crate::consensus::commit_steps::CommitSteps;
-use crate::consensus::deferral::{Deferral, last_of};
+use crate::consensus::deferral::{Deferral, has_uncommitted_entries, last_of};
 use crate::consensus::link::{Link, PAUSED_CHECK_INTERVAL};
 use crate::consensus::types::{LogId, TypeConfig, cost};
 use crate::machine::{DatedTime, FollowerClock};
@@ -207,7 +207,8 @@ where
         let control = first && request.entries.is_empty();
         // From the first request with entries on, requests need not wait for each other.
         self.started |= !control;
-        if !request.entries.is_empty() && self.link.may_lag {
+        // The commit of these entries is followed by another request, which corrects an old commit index.
+        if self.link.may_lag && has_uncommitted_entries(&request) {
             request.leader_commit = self
                 .commit_steps
                 .next(request.leader_commit, Instant::now());

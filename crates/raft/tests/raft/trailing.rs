@@ -53,7 +53,7 @@ impl Trio {
         for _ in 0..entries {
             let began = Instant::now();
             let group = &self.members[self.leader].groups[0];
-            self.sum = add(group, 1).await.unwrap();
+            self.sum = add(group, 1).await.expect("the leader commits");
             durations.push(began.elapsed());
             sleep(PAUSE).await;
         }
