@@ -18,7 +18,7 @@ apiVersion: batch/v1
 kind: Job
 # Jobs are immutable, so each change needs a new name.
 metadata:
-  name: "queues-restore-2b377734"
+  name: "queues-restore-88721b11"
   namespace: "letters"
   labels:
     app.kubernetes.io/component: restore
