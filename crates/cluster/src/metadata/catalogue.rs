@@ -46,8 +46,9 @@ pub struct Catalogue {
     store: Arc<dyn CatalogueCopy>,
     /// The log index of the metadata up to which the copy is complete.
     synced: watch::Sender<u64>,
-    /// Rises when the partitions of a queue change.
-    spreads: watch::Sender<u64>,
+    /// A channel for each queue of the copy that has had a receive. It closes when the queue's partitions change,
+    /// so that a change wakes no receive of another queue. Locked after `state`.
+    spreads: Mutex<BTreeMap<QueueId, watch::Sender<u64>>>,
     /// Rises when nodes or replicas change.
     placed: watch::Sender<u64>,
     /// Updates on their way to the store.
@@ -83,7 +84,7 @@ impl Catalogue {
             is_kept: AtomicBool::new(false),
             written: tokio::sync::Mutex::new(written),
             synced: watch::Sender::default(),
-            spreads: watch::Sender::default(),
+            spreads: Mutex::default(),
             placed: watch::Sender::default(),
             store_lags: AtomicBool::new(false),
             formats: AtomicU32::new(FormatLevel::FIRST.0),
@@ -290,17 +291,22 @@ impl Catalogue {
 
     /// Waits until the queue's partitions differ from those in `descriptor`, and returns its record.
     pub async fn respread(&self, descriptor: &Descriptor) -> Arc<QueueRecord> {
-        let mut spreads = self.spreads.subscribe();
         loop {
-            spreads.borrow_and_update();
-            if let Some(record) = self.get(descriptor.id)
-                && record.descriptor.version > descriptor.version
-                && !record.descriptor.visited().eq(descriptor.visited())
-            {
-                return record;
-            }
-            // The sender belongs to this catalogue, so it is never gone.
-            spreads.changed().await.ok();
+            let mut changes = {
+                let state = self.read();
+                match state.records.queues.by_key().get(&descriptor.id) {
+                    Some(record)
+                        if record.descriptor.version > descriptor.version
+                            && !record.descriptor.visited().eq(descriptor.visited()) =>
+                    {
+                        return Arc::clone(record);
+                    }
+                    Some(_) => self.spreads().entry(descriptor.id).or_default().subscribe(),
+                    // Nothing would remove the channel of a deleted queue.
+                    None => self.synced.subscribe(),
+                }
+            };
+            changes.changed().await.ok();
         }
     }
 
@@ -509,7 +515,10 @@ impl Catalogue {
     fn apply(&self, state: &mut CatalogueState, change: Change) {
         let replace_all = change.replaces_all();
         let update = store_update(replace_all, change.revision, &change.records);
-        let (mut placed, mut respread) = (false, replace_all);
+        let mut placed = false;
+        if replace_all {
+            self.spreads().clear();
+        }
         for record in change.records {
             placed |= matches!(
                 record,
@@ -517,21 +526,26 @@ impl Catalogue {
             );
             if let RecordChange::Queue(Update::Put(queue)) = &record
                 && let Some(before) = state.records.queues.get(&queue.descriptor.id)
+                && !before.descriptor.visited().eq(queue.descriptor.visited())
             {
-                respread |= !before.descriptor.visited().eq(queue.descriptor.visited());
+                self.spreads().remove(&queue.descriptor.id);
+            }
+            if let RecordChange::Queue(Update::Remove(queue)) = &record {
+                self.spreads().remove(queue);
             }
             state.apply(record);
         }
         state.revision = change.revision;
-        if respread {
-            self.spreads.send_modify(|times| *times += 1);
-        }
         if placed {
             self.placed.send_modify(|times| *times += 1);
         }
         if self.updates.try_send(update).is_err() {
             self.store_lags.store(true, Ordering::Relaxed);
         }
+    }
+
+    fn spreads(&self) -> MutexGuard<'_, BTreeMap<QueueId, watch::Sender<u64>>> {
+        self.spreads.lock_ignoring_poison()
     }
 
     fn lost(&self) -> MutexGuard<'_, LostHistory> {

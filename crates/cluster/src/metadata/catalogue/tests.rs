@@ -4,6 +4,7 @@ use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use hikyaku_metadata::NodeRecord;
 use std::io;
+use std::task::{Context, Wake, Waker};
 
 fn cluster(cluster_id: u128) -> ClusterRecord {
     let nodes = vec![NodeRecord::storage(1, "")];
@@ -127,4 +128,62 @@ async fn a_task_runs_only_while_the_copy_is_confirmed() {
         assert!(is_running());
         catalogue.invalidate();
     }
+}
+
+/// Adds or replaces the queue with this id, on so many partitions.
+fn put_queue(catalogue: &Catalogue, id: u64, partitions: u32) -> Descriptor {
+    let since = catalogue.revision();
+    let revision = since + 1;
+    let descriptor = Descriptor {
+        version: revision,
+        spread: (0..partitions).map(PartitionId).collect(),
+        ..Descriptor::of_a_gone_queue(QueueId(id))
+    };
+    let record = QueueRecord {
+        tenant: TenantId::DEFAULT,
+        name: format!("queue-{id}"),
+        descriptor: descriptor.clone(),
+        settings: hikyaku_metadata::Settings::default(),
+        tags: BTreeMap::new(),
+        created_at_ms: 0,
+        modified_at_ms: 0,
+        purged_at_ms: None,
+        revision,
+        moves: Vec::new(),
+    };
+    let change = Change {
+        since,
+        revision,
+        records: vec![RecordChange::Queue(Update::Put(Arc::new(record)))],
+    };
+    catalogue.take(Some(change), Head::default());
+    descriptor
+}
+
+#[derive(Default)]
+struct WakeUps(AtomicU32);
+
+impl Wake for WakeUps {
+    fn wake(self: Arc<Self>) {
+        self.0.fetch_add(1, Ordering::Relaxed);
+    }
+}
+
+#[test]
+fn a_change_of_spread_wakes_only_the_receives_of_its_queue() {
+    let catalogue = Catalogue::open(Arc::new(MemoryCopy::default()));
+    let descriptor = put_queue(&catalogue, 1, 1);
+    put_queue(&catalogue, 2, 1);
+    let wake_ups = Arc::new(WakeUps::default());
+    let waker = Waker::from(Arc::clone(&wake_ups));
+    let mut context = Context::from_waker(&waker);
+    let mut respread = std::pin::pin!(catalogue.respread(&descriptor));
+    assert!(respread.poll_unpin(&mut context).is_pending());
+
+    put_queue(&catalogue, 2, 4);
+    assert_eq!(wake_ups.0.load(Ordering::Relaxed), 0);
+
+    put_queue(&catalogue, 1, 4);
+    assert_eq!(wake_ups.0.load(Ordering::Relaxed), 1);
+    assert!(respread.poll_unpin(&mut context).is_ready());
 }
