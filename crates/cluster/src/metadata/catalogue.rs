@@ -301,9 +301,11 @@ impl Catalogue {
                     {
                         return Arc::clone(record);
                     }
-                    Some(_) => self.spreads().entry(descriptor.id).or_default().subscribe(),
-                    // Nothing would remove the channel of a deleted queue.
-                    None => self.synced.subscribe(),
+                    Some(record) if record.descriptor.version >= descriptor.version => {
+                        self.spreads().entry(descriptor.id).or_default().subscribe()
+                    }
+                    // The copy is behind the descriptor, or the queue is deleted.
+                    _ => self.synced.subscribe(),
                 }
             };
             changes.changed().await.ok();
