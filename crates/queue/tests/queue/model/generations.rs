@@ -1,8 +1,8 @@
 //! The model's FIFO queues after a change of their spread. It has no outboxes, so a forwarded message just disappears.
 
 use hikyaku_queue::{
-    Command, Descriptor, Feature, GroupFilter, Name, Past, Reply, SendMessage,
-    message_group_partition,
+    Command, DeduplicationScope, Descriptor, Feature, GroupFilter, Name, Past, QueueKind, Reply,
+    SendMessage, message_group_partition,
 };
 
 use super::{Arriving, Cause, Letter, Message, Model, Queue};
@@ -59,6 +59,16 @@ impl Queue {
     /// Called before the queue takes a descriptor that is no purge.
     pub(super) fn follow_generations(&mut self, newer: &Descriptor) {
         if newer.kind != self.descriptor.kind {
+            if let QueueKind::Fifo { dedup_scope } = self.descriptor.kind
+                && newer.keeps_all_ids()
+            {
+                for remembered in &mut self.remembered {
+                    if remembered.scope.is_none() {
+                        remembered.scope = Some(dedup_scope);
+                        remembered.matches_every_group = dedup_scope == DeduplicationScope::Queue;
+                    }
+                }
+            }
             self.remembered
                 .retain(|remembered| remembered.scope.is_some());
         }

@@ -125,6 +125,8 @@ struct Remembered {
     sequence: Option<u128>,
     /// That of its send, at levels at which the id outlasts a change of scope.
     scope: Option<DeduplicationScope>,
+    /// Whether the id outlasted the scope `queue` without a recorded group.
+    matches_every_group: bool,
 }
 
 /// The deliveries that count against a rate, since its bucket was last full or the rate changed.

@@ -184,6 +184,7 @@ impl Queue {
             remembered.deduplication_id == deduplication_id
                 && ((dedup_scope == DeduplicationScope::Queue
                     && remembered.scope != Some(DeduplicationScope::MessageGroup))
+                    || remembered.matches_every_group
                     || remembered.message_group == message_group)
         });
         if let Some(first) = first {
@@ -209,6 +210,7 @@ impl Queue {
                 .level
                 .supports(Feature::FifoHandover)
                 .then_some(dedup_scope),
+            matches_every_group: false,
         });
         Ok(Sent {
             id,
