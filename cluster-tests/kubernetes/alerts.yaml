@@ -45,11 +45,55 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: hikyaku, namespace: n, release: q, component: node, pod: q-1}
             exp_annotations: {summary: q-1 is not ready}
+      - {alertname: HikyakuPartitionWithoutLeader, eval_time: 20m, exp_alerts: []}
+
+  - name: the quorum is lost for twenty minutes under load, and the leaders go before the readiness
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_nodes{namespace="n", release="q", component="node", pod="q-0"}', values: 3x40}
+      - {series: 'hikyaku_ready{namespace="n", release="q", component="node", pod="q-0"}', values: 1x5 0x19 1x14}
+      - {series: 'hikyaku_ready{namespace="n", release="q", component="node", pod="q-1"}', values: 1x5 0x19 1x14}
+      - {series: 'hikyaku_raft_leader{namespace="n", release="q", pod="q-0", partition="7"}', values: 1x4 0x21 1x13}
+      - {series: 'hikyaku_requests_total{namespace="n", release="q", pod="q-0", code="ServiceUnavailable"}', values: 0x4 60+60x22 1380x12}
+    promql_expr_test:
+      - expr: group by (alertname) (last_over_time(ALERTS{severity="critical", alertstate="firing"}[1h]))
+        eval_time: 40m
+        exp_samples: [{labels: '{alertname="HikyakuQuorumLost"}', value: 1}]
+    alert_rule_test: []
+
+  - name: two partitions have no leader while most nodes are ready, and another release has lost its quorum
+    interval: 1m
+    input_series:
+      - {series: 'up{job="hikyaku", namespace="n", release="other", component="node", pod="other-0"}', values: 0x30}
+      - {series: 'hikyaku_nodes{namespace="n", release="q", component="node", pod="q-0"}', values: 3x30}
+      - {series: 'hikyaku_ready{namespace="n", release="q", component="node", pod="q-0"}', values: 1x30}
+      - {series: 'hikyaku_ready{namespace="n", release="q", component="node", pod="q-1"}', values: 1x30}
+      - {series: 'hikyaku_raft_leader{namespace="n", release="q", pod="q-0", partition="6"}', values: 1x30}
+      - {series: 'hikyaku_raft_leader{namespace="n", release="q", pod="q-0", partition="7"}', values: 0x30}
+      - {series: 'hikyaku_raft_leader{namespace="n", release="q", pod="q-0", partition="8"}', values: 0x30}
+      - {series: 'hikyaku_requests_total{namespace="n", release="q", pod="q-0", code="ServiceUnavailable"}', values: 0+60x30}
+    alert_rule_test:
       - alertname: HikyakuPartitionWithoutLeader
         eval_time: 20m
         exp_alerts:
-          - exp_labels: {severity: critical, namespace: n, release: q, partition: "7"}
-            exp_annotations: {summary: "Partition 7 of q has no leader: its queues are unavailable"}
+          - exp_labels: {severity: critical, namespace: n, release: q}
+            exp_annotations: {summary: "q has no leader for 2 of its partitions: their queues are unavailable"}
+      - {alertname: HikyakuErrors, eval_time: 20m, exp_alerts: []}
+
+  - name: a dead letter is old, and later a message of another queue
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_oldest_message_age_seconds{namespace="n", release="q", pod="q-0", tenant="_other", queue="_other"}', values: 172800x30}
+      - {series: 'hikyaku_queue_oldest_message_age_seconds{namespace="n", release="q", pod="q-0", tenant="1", queue="failed"}', values: 172800x30}
+      - {series: 'hikyaku_queue_oldest_message_age_seconds{namespace="n", release="q", pod="q-0", tenant="2", queue="orders"}', values: 0x14 90000x15}
+    alert_rule_test:
+      - alertname: HikyakuOldMessages
+        eval_time: 30m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: q, tenant: "1", queue: failed}
+            exp_annotations: {summary: Queue failed of tenant 1 has a message that has been waiting for 2d 0h 0m 0s}
+          - exp_labels: {severity: warning, namespace: n, release: q, tenant: "2", queue: orders}
+            exp_annotations: {summary: Queue orders of tenant 2 has a message that has been waiting for 1d 1h 0m 0s}
 
   - name: no node answers
     interval: 1m

@@ -79,12 +79,15 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.release }} cannot fetch the keys of an issuer"
+      # An outage raises one critical alert. Rules run in order, so this one sees HikyakuQuorumLost as soon as that is pending.
       - alert: HikyakuPartitionWithoutLeader
-        expr: max by (namespace, release, partition) (hikyaku_raft_leader) == 0
+        expr: |
+          count by (namespace, release) (max by (namespace, release, partition) (hikyaku_raft_leader) == 0)
+          unless on (namespace, release) ALERTS{alertname="HikyakuQuorumLost"}
         for: 1m
         labels: {severity: critical}
         annotations:
-          summary: "Partition {{ $labels.partition }} of {{ $labels.release }} has no leader: its queues are unavailable"
+          summary: "{{ $labels.release }} has no leader for {{ $value }} of its partitions: their queues are unavailable"
       - alert: HikyakuLeadersChange
         expr: max by (namespace, release) (changes(hikyaku_raft_term[15m])) > 5
         for: 5m
@@ -116,10 +119,13 @@ groups:
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.release }} is rejecting sends: not enough {{ $labels.shortage }}"
+      # The errors of an outage that has its own alert stay in the rate for five minutes.
       - alert: HikyakuErrors
         expr: |
           sum by (namespace, release) (rate(hikyaku_requests_total{code=~"InternalFailure|ServiceUnavailable"}[5m]))
             / sum by (namespace, release) (rate(hikyaku_requests_total[5m])) > 0.01
+          unless on (namespace, release)
+            last_over_time(ALERTS{alertname=~"HikyakuQuorumLost|HikyakuPartitionWithoutLeader", alertstate="firing"}[5m])
         for: 5m
         labels: {severity: critical}
         annotations:
@@ -193,8 +199,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.release }} has dropped audit records ({{ $labels.reason }})"
+      # /metrics has one age for all unnamed queues, so it counts only for a node whose /metrics/queues is not scraped.
       - alert: HikyakuOldMessages
-        expr: max by (namespace, release, tenant, queue) (hikyaku_oldest_message_age_seconds) > 86400
+        expr: |
+          max by (namespace, release, tenant, queue) (
+            hikyaku_queue_oldest_message_age_seconds
+            or on (namespace, release, pod) hikyaku_oldest_message_age_seconds) > 86400
         for: 10m
         labels: {severity: warning}
         annotations:
