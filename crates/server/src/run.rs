@@ -429,7 +429,7 @@ fn node_settings(
             storage: true,
         }),
         replication: config.cluster.replication,
-        placement: placement_limits(config.cluster.replace_after_ms),
+        placement: placement_limits(config),
         request_budget: Duration::from_millis(config.limits.request_budget_ms),
         election_timeout: config.raft.election_timeout(),
         grow_spreads: config.cluster.grow_queues,
@@ -439,11 +439,13 @@ fn node_settings(
     }
 }
 
-fn placement_limits(replace_after_ms: u64) -> PlacementLimits {
+fn placement_limits(config: &Config) -> PlacementLimits {
+    let replace_after_ms = config.cluster.replace_after_ms;
     let usual = PlacementLimits::default();
     PlacementLimits {
         abandon_after_ms: usual.abandon_after_ms.min(replace_after_ms),
         replace_after_ms,
+        leader_zone: config.cluster.leader_zone.clone(),
         ..usual
     }
 }

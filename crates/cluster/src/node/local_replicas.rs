@@ -444,7 +444,7 @@ impl LocalReplicas {
         let balancer = ReplicaBalancer {
             view: Arc::clone(&self.view),
             dissemination: Arc::clone(&self.dissemination),
-            limits: self.settings.placement,
+            limits: self.settings.placement.clone(),
         };
         let spreads = SpreadBalancer {
             dissemination: Arc::clone(&self.dissemination),

@@ -271,10 +271,13 @@ impl Node {
         raft.start_maintenance();
         let both = (Arc::clone(view), Arc::clone(raft));
         let joins = (Arc::clone(dissemination), Arc::clone(raft));
+        let leader_zone = self.settings.placement.leader_zone.clone();
         tasks.extend([
             // Interrupted while it opens or closes a replica, it would leave that half open.
             supervisor.spawn_critical("replica_placement", Arc::clone(&replicas).run()),
-            supervisor.spawn_restarting("zone_monitor", view.catalogue.clone(), monitor_zones),
+            supervisor.spawn_restarting("zone_monitor", view.catalogue.clone(), move |catalogue| {
+                monitor_zones(catalogue, leader_zone.clone())
+            }),
             supervisor.spawn_restarting("clock_monitor", view.clone(), monitor_clocks),
             supervisor.spawn_restarting("unreadable_monitor", view.clone(), monitor_unreadable),
             supervisor.spawn_restarting("join_monitor", joins, |(peers, raft)| {

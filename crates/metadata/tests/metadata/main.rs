@@ -28,6 +28,7 @@ mod pausing;
 mod pinned;
 mod planner_property;
 mod planner_stories;
+mod planner_zones;
 mod property;
 mod recovery;
 mod redrive;

@@ -21,6 +21,7 @@ enum Event {
 #[derive(Debug, Clone)]
 struct Life {
     zones: Vec<&'static str>,
+    leader_zone: Option<&'static str>,
     replication: u8,
     /// For each group the nodes that have it, as bits.
     placement: Vec<u8>,
@@ -41,9 +42,11 @@ fn zone() -> impl Strategy<Value = &'static str> {
 fn life() -> impl Strategy<Value = Life> {
     let shape = (vec(zone(), 1..8), 1_u8..6, vec(1_u8..=255, 2..14));
     let limits = (1_usize..6, 1_usize..4);
-    (shape, limits, vec(event(), 0..12)).prop_map(
-        |((zones, replication, placement), (moves, moves_per_node), events)| Life {
+    let leader_zone = select(vec![None, None, Some("a")]);
+    (shape, limits, leader_zone, vec(event(), 0..12)).prop_map(
+        |((zones, replication, placement), (moves, moves_per_node), leader_zone, events)| Life {
             zones,
+            leader_zone,
             replication,
             placement,
             moves,
@@ -95,6 +98,7 @@ impl Life {
             placement.insert(group, on);
         }
         let mut world = World::founded(&nodes, self.replication, placement);
+        world.limits.leader_zone = self.leader_zone.map(str::to_owned);
         world.limits.moves = self.moves;
         world.limits.moves_per_node = self.moves_per_node;
         world
@@ -186,6 +190,7 @@ proptest! {
     ) {
         let life = Life {
             zones: vec![""; nodes as usize],
+            leader_zone: None,
             replication,
             placement,
             moves: 4,
@@ -246,10 +251,9 @@ impl Rest<'_> {
 
     fn is_where_it_may_be(&self, group: GroupKey, replicas: &Replicas) {
         let wished = usize::from(self.world.cluster.metadata.cluster().unwrap().replication);
-        let room = self.takers(replicas).next().is_some();
         let count = replicas.members.len();
         assert!(
-            count >= wished || !room,
+            count >= wished || !self.has_room(replicas, None),
             "{group} has too few: {replicas:?}"
         );
         let alive = replicas
@@ -266,8 +270,31 @@ impl Rest<'_> {
         for member in replicas.members.values() {
             let silent = self.world.seen.silent_ms[&member.node];
             let stays = self.record(member.node).keeps_replicas() && silent < 600_000;
+            let room = self.has_room(replicas, Some(member.node));
             assert!(stays || !room, "{group} should have left {}", member.node);
         }
+    }
+
+    /// Whether a node may take a new replica, which replaces the one on `from`.
+    fn has_room(&self, replicas: &Replicas, from: Option<u64>) -> bool {
+        let nodes = replicas.members.values().map(|member| member.node);
+        let others: Vec<u64> = nodes.filter(|node| Some(*node) != from).collect();
+        let neighbours = |node: u64| {
+            let same_zone = others.iter().filter(|other| self.same_zone(**other, node));
+            same_zone.count()
+        };
+        let awaited = self.world.nodes().iter().filter(|record| {
+            let could_host = record.takes_replicas() || Some(record.node) == from;
+            could_host && !others.contains(&record.node) && !self.world.is_alive(record.node)
+        });
+        let best_awaited = awaited.map(|record| neighbours(record.node)).min();
+        let is_ordered = from.is_some_and(|node| !self.record(node).keeps_replicas());
+        self.takers(replicas).any(|taker| {
+            let before = neighbours(taker.node);
+            let had_quorum = before * 2 > replicas.members.len();
+            let gains_quorum = !had_quorum && (before + 1) * 2 > others.len() + 1;
+            is_ordered || !gains_quorum || best_awaited.is_none_or(|best| best >= before)
+        })
     }
 
     fn is_spread(&self, group: GroupKey, replicas: &Replicas) {
@@ -328,10 +355,16 @@ impl Rest<'_> {
             for other in others {
                 let active = self.record(*leader).state == NodeState::Active;
                 assert!(active, "{leader} leads {group}, and {other} could");
-                let few = group == GroupKey::Metadata || leads[leader] < leads[&other] + 2;
+                if group == GroupKey::Metadata {
+                    continue;
+                }
+                let zone = self.world.limits.leader_zone.as_ref();
+                let is_outside = |node: u64| Some(&self.record(node).zone) != zone;
+                let is_best =
+                    (is_outside(*leader), leads[leader]) < (is_outside(other), leads[&other] + 2);
                 assert!(
-                    few,
-                    "{leader} leads {group}, and {other} leads less: {leads:?}"
+                    is_best,
+                    "{leader} leads {group}, and {other} is better: {leads:?}"
                 );
             }
         }

@@ -40,6 +40,8 @@ pub struct ClusterConfig {
     pub replace_after_ms: u64,
     /// What this node would fail together with, such as a rack or a zone; `None`: unknown.
     pub zone: Option<String>,
+    /// The zone whose nodes lead the partitions while they can. The metadata leader's value counts.
+    pub leader_zone: Option<String>,
     /// The nodes that found the cluster; the list is the same on all of them. A node with a new volume asks them for a cluster to
     /// join.
     pub peers: Vec<PeerAddress>,
@@ -97,6 +99,7 @@ impl Default for ClusterConfig {
             replication: DEFAULT_REPLICATION,
             replace_after_ms: PlacementLimits::default().replace_after_ms,
             zone: None,
+            leader_zone: None,
             peers: Vec::new(),
             tls: PeerTlsConfig::default(),
         }

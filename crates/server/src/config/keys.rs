@@ -64,6 +64,9 @@ keys! {
     cluster.replace_after_ms => "Time a node can be unreachable before its replicas are rebuilt on other nodes, in ms";
     cluster.zone =>
         "Failure domain of this node, such as a rack or an availability zone. If empty, the zone is unknown";
+    cluster.leader_zone =>
+        "Zone whose nodes lead the partitions while they can. Use the same value on all nodes. If empty, all nodes \
+         share the leaders";
     cluster.peers =>
         "Peer addresses used to bootstrap or join the cluster (HOST:PORT,...). Include this node if it is a storage \
          node. If empty, this node forms a single-node cluster";

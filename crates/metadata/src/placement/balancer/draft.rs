@@ -379,10 +379,39 @@ impl<'a> Draft<'a> {
             .map(|record| (self.in_zone_of(replicas, record.node, without), record.node))
             .collect();
         let fewest = candidates.iter().map(|(in_zone, _)| *in_zone).min()?;
+        if self.waits_for_a_better_zone(replicas, fewest, without) {
+            return None;
+        }
         let best = candidates
             .into_iter()
             .filter(|(in_zone, node)| *in_zone == fewest && self.is_idle(*node));
         best.min_by_key(|(_, node)| (self.load.load(group, *node), *node))
+    }
+
+    /// Whether a new replica would give a quorum to a zone with `in_zone` other replicas, although a
+    /// silent node of a better zone may come back. The replica replaces the one on `without`.
+    fn waits_for_a_better_zone(
+        &self,
+        replicas: &Replicas,
+        in_zone: usize,
+        without: Option<u64>,
+    ) -> bool {
+        let is_ordered = without.is_some_and(|node| !self.nodes[&node].keeps_replicas());
+        let size = replicas.members.len();
+        let next_size = size + usize::from(without.is_none());
+        let had_quorum = in_zone * 2 > size;
+        let gets_quorum = (in_zone + 1) * 2 > next_size;
+        if is_ordered || had_quorum || !gets_quorum {
+            return false;
+        }
+        self.nodes.values().any(|record| {
+            let node = record.node;
+            let is_free = record.takes_replicas() && replicas.on(node).is_none();
+            (is_free || Some(node) == without)
+                && !self.is_alive(node)
+                && !self.seen.lost_its_volume(self.cluster, node, self.limits)
+                && self.in_zone_of(replicas, node, without) < in_zone
+        })
     }
 
     /// Whether every voter is alive. One whose address a new node has taken may be lost, however recently it was heard.

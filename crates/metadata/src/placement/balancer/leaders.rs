@@ -85,13 +85,15 @@ impl<'a> View<'a> {
         })
     }
 
-    /// The partition whose transfer improves the balance most, and its next leader.
+    /// The partition whose transfer brings a leader into the leader zone, or else improves the balance most, and its
+    /// next leader.
     fn unbalanced(&self) -> Option<(GroupKey, u64)> {
         if !self.is_settled() {
             return None;
         }
         let possible = self.possible();
-        let best = self.within_a_row(&possible).or_else(|| {
+        let best = self.enters_leader_zone(&possible);
+        let best = best.or_else(|| self.within_a_row(&possible)).or_else(|| {
             let gain = |it: &Transfer| self.leads.gain(it.group, it.from, it.to);
             let better = possible.iter().copied().filter(|it| gain(it) > NO_GAIN);
             better.min_by_key(|it| (Reverse(gain(it)), it.group, it.to))
@@ -102,7 +104,8 @@ impl<'a> View<'a> {
     /// The transfers that balancing may ask for.
     fn possible(&self) -> Vec<Transfer> {
         // The metadata keep their leader: a new one has to observe the nodes anew before it can replace
-        // one that is lost.
+        // one that is lost. Nodes that disagree about the leader zone would also pass that leadership
+        // back and forth.
         let settled = self
             .led
             .iter()
@@ -113,7 +116,18 @@ impl<'a> View<'a> {
         });
         transfers
             .filter(|it| !self.seen.failed_to_lead.contains(&it.to))
+            .filter(|transfer| {
+                self.is_in_leader_zone(transfer.to) || !self.is_in_leader_zone(transfer.from)
+            })
             .collect()
+    }
+
+    /// The transfer from another zone to the node of the leader zone that leads the fewest groups.
+    fn enters_leader_zone(&self, possible: &[Transfer]) -> Option<Transfer> {
+        let entering = possible.iter().copied().filter(|transfer| {
+            self.is_in_leader_zone(transfer.to) && !self.is_in_leader_zone(transfer.from)
+        });
+        entering.min_by_key(|transfer| self.leads.load(transfer.group, transfer.to))
     }
 
     /// The first transfer of the shortest chain that improves the balance of a row. A row has so few
@@ -162,7 +176,7 @@ impl<'a> View<'a> {
         })
     }
 
-    /// The successor that leads the fewest groups.
+    /// The successor that leads the fewest groups, within the leader zone if possible.
     fn successor(
         &self,
         group: GroupKey,
@@ -171,7 +185,10 @@ impl<'a> View<'a> {
         active: bool,
     ) -> Option<u64> {
         let nodes = self.successors(group, replicas, leader, active);
-        nodes.min_by_key(|node| (self.leads.load(group, *node), *node))
+        nodes.min_by_key(|&node| {
+            let is_outside = !self.is_in_leader_zone(node);
+            (is_outside, self.leads.load(group, node), node)
+        })
     }
 
     /// The nodes of the other voters that are alive and caught up. With `active` they must also be
@@ -192,6 +209,15 @@ impl<'a> View<'a> {
                 && caught_up.is_none_or(|nodes| nodes.contains(&member.node))
         });
         voters.map(|member| member.node)
+    }
+
+    fn is_in_leader_zone(&self, node: u64) -> bool {
+        let zone = self.limits.leader_zone.as_ref();
+        zone.is_some_and(|zone| {
+            self.state
+                .node(node)
+                .is_some_and(|record| record.zone == *zone)
+        })
     }
 
     fn is_open(&self, node: u64) -> bool {

@@ -32,14 +32,19 @@
 //! replicas. The node must be an active, living storage node with disk space. A node of unknown zone
 //! counts as a zone of its own.
 //!
+//! Steps 2 and 3 do not give one zone a quorum of a group while a node of a zone with fewer of its
+//! replicas is silent and may come back. That quorum could acknowledge entries that no other zone has.
+//! Step 1 follows an operator's decision, and does not wait.
+//!
 //! Plans do not oscillate. Each step lowers the first of these numbers that it changes: replicas on
 //! nodes that are to lose them, missing or surplus replicas, the imbalance of groups over zones, the
 //! imbalance of replicas in use over nodes, that of all replicas.
 //!
 //! Each plan transfers one leadership at most: away from a replica that leaves and from nodes that
-//! are to lead nothing, or else, once no node has come back lately, that of a partition from a node
-//! that leads at least two groups more than another voter's node. Nodes that are short of disk space
-//! get none, because they refuse new messages.
+//! are to lead nothing. Otherwise, once no node has come back lately, a partition's leadership moves
+//! into the leader zone, or away from a node that leads at least two groups more than another voter's
+//! node. Balancing takes no leadership out of the leader zone. Nodes that are short of disk space get
+//! none, because they refuse new messages.
 
 mod draft;
 mod leaders;

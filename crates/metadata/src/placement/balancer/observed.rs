@@ -25,8 +25,8 @@ pub struct Observed {
     pub short_of_space: BTreeSet<u64>,
 }
 
-/// Limits of the moves under way, and the times after which a node counts as dead.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// Limits of the moves under way, the times after which a node counts as dead, and the place of leaders.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PlacementLimits {
     /// Moves under way in the whole cluster: each sends a snapshot.
     pub moves: usize,
@@ -43,6 +43,8 @@ pub struct PlacementLimits {
     /// the pause between the nodes of a rolling restart, which would otherwise move leaders after
     /// each node.
     pub settle_ms: u64,
+    /// The zone whose nodes lead every partition that they can lead.
+    pub leader_zone: Option<String>,
 }
 
 impl Default for PlacementLimits {
@@ -54,6 +56,7 @@ impl Default for PlacementLimits {
             abandon_after_ms: 60_000,
             replace_after_ms: 600_000,
             settle_ms: 30_000,
+            leader_zone: None,
         }
     }
 }
