@@ -25,6 +25,33 @@ pub fn write_family<L: Display, V: Display>(
     }
 }
 
+/// Writes the samples of one histogram, after [`write_family`] has written its family without series. Each bucket is an upper
+/// bound, and the number of observations up to that bound.
+pub fn write_histogram(
+    page: &mut String,
+    name: &str,
+    labels: &str,
+    buckets: impl IntoIterator<Item = (f64, u64)>,
+    sum: f64,
+    count: u64,
+) {
+    let mut line = |line: Arguments<'_>| {
+        writeln!(page, "{name}_{line}").expect("a String takes every character");
+    };
+    let (before_bound, alone) = match labels {
+        "" => (String::new(), String::new()),
+        labels => (format!("{labels},"), format!("{{{labels}}}")),
+    };
+    for (bound, so_far) in buckets {
+        line(format_args!(
+            "bucket{{{before_bound}le=\"{bound}\"}} {so_far}"
+        ));
+    }
+    line(format_args!("bucket{{{before_bound}le=\"+Inf\"}} {count}"));
+    line(format_args!("sum{alone} {sum}"));
+    line(format_args!("count{alone} {count}"));
+}
+
 /// Writes metrics to a page, in this order: `gauge NAME "help" => value;`. One with a label has pairs of the label's value
 /// and its own: `gauge NAME[label] "help" => pairs;`.
 #[macro_export]

@@ -17,6 +17,7 @@ mod listeners;
 mod memory_limit;
 mod open_files;
 mod platform;
+mod process_metrics;
 mod process_resources;
 mod processor;
 pub mod run;

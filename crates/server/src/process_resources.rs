@@ -90,7 +90,7 @@ impl Counters {
     }
 }
 
-fn resident_bytes() -> Option<u64> {
+pub(crate) fn resident_bytes() -> Option<u64> {
     let status = fs::read_to_string("/proc/self/status").ok()?;
     memory_limit::field(&status, "VmRSS:").map(|kib| kib << 10)
 }

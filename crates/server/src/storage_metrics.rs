@@ -1,7 +1,7 @@
 //! Metrics of the log.
 
-use hikyaku_prometheus::write_metrics;
-use hikyaku_storage::{Grade, LogStats};
+use hikyaku_prometheus::{write_family, write_histogram, write_metrics};
+use hikyaku_storage::{FLUSH_BOUNDS_US, Grade, LogStats};
 
 /// Writes them to the page `/metrics`.
 pub fn write(stats: &LogStats, page: &mut String) {
@@ -41,5 +41,57 @@ pub fn write(stats: &LogStats, page: &mut String) {
         gauge hikyaku_log_disk_bytes "Disk space used by the log, in bytes." => stats.disk_bytes;
         gauge hikyaku_log_unpurged_bytes "Size of the log entries not yet purged, in bytes." => stats.unpurged_bytes;
         gauge hikyaku_log_cache_bytes "Memory used by the cache of recent log entries, in bytes." => stats.cache_bytes;
+    }
+    write_flushes(stats, page);
+}
+
+fn write_flushes(stats: &LogStats, page: &mut String) {
+    let name = "hikyaku_log_flush_duration_seconds";
+    let help = "Time to write one batch to the log and flush it to the disk.";
+    write_family::<&str, u64>(page, ("histogram", name, help), []);
+    let seconds = |duration_us: u64| duration_us as f64 / 1e6;
+    let mut so_far = 0;
+    let buckets = FLUSH_BOUNDS_US.into_iter().zip(stats.flushes);
+    let buckets = buckets.map(|(bound_us, count)| {
+        so_far += count;
+        (seconds(bound_us), so_far)
+    });
+    write_histogram(
+        page,
+        name,
+        "",
+        buckets,
+        seconds(stats.flush_us),
+        stats.batches,
+    );
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn flushes_are_a_cumulative_histogram_in_seconds() {
+        let stats = LogStats {
+            batches: 4,
+            flush_us: 4_000_800,
+            flushes: [2, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1],
+            ..LogStats::default()
+        };
+        let mut page = String::new();
+
+        write(&stats, &mut page);
+
+        for end in [
+            r#"bucket{le="0.00025"} 2"#,
+            r#"bucket{le="0.0005"} 3"#,
+            r#"bucket{le="3"} 3"#,
+            r#"bucket{le="+Inf"} 4"#,
+            "sum 4.0008",
+            "count 4",
+        ] {
+            let line = format!("\nhikyaku_log_flush_duration_seconds_{end}\n");
+            assert!(page.contains(&line), "no {line} in\n{page}");
+        }
     }
 }

@@ -42,7 +42,7 @@ pub use integrity::damage::{Damages, Grade};
 pub use integrity::quarantine::restore_quarantined_log;
 pub use log::{GroupLog, Log};
 pub use recovery::salvage::{Salvage, SalvagedReplica};
-pub use stats::{DamageCounts, LogStats};
+pub use stats::{DamageCounts, FLUSH_BOUNDS_US, LogStats};
 pub use types::{
     BodyName, Checkpoint, Done, Entry, GroupId, GroupState, LeaderId, LiveRun, LogId, Work,
 };

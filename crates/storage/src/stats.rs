@@ -1,8 +1,15 @@
 //! What the log counts about itself, for metrics.
 
+use std::time::Duration;
+
 use crate::counter::Counter;
 use crate::disk::space::DiskSpace;
 use crate::integrity::damage::{DamageLedger, Grade};
+
+/// The upper bounds of [`LogStats::flushes`], in microseconds: from a local SSD to a disk that counts as stalled.
+pub const FLUSH_BOUNDS_US: [u64; 12] = [
+    250, 500, 1_000, 2_500, 5_000, 10_000, 25_000, 50_000, 100_000, 250_000, 1_000_000, 3_000_000,
+];
 
 /// A moment's numbers of one node's log. Counters start at zero when the log is opened.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -11,6 +18,8 @@ pub struct LogStats {
     pub batches: u64,
     /// The time spent writing and syncing them, in microseconds.
     pub flush_us: u64,
+    /// The batches by that time, each under the first of [`FLUSH_BOUNDS_US`] that holds it. The last count is of slower ones.
+    pub flushes: [u64; FLUSH_BOUNDS_US.len() + 1],
     /// Syncs of segment files by the writer.
     pub syncs: u64,
     /// Operations (appends, votes, truncations, purges) made durable.
@@ -84,7 +93,7 @@ impl DamageCounts {
 /// The counters behind `LogStats` that many threads add to.
 #[derive(Debug, Default)]
 pub(crate) struct Counters {
-    pub(crate) batches: Counter,
+    pub(crate) flushes: [Counter; FLUSH_BOUNDS_US.len() + 1],
     pub(crate) flush_us: Counter,
     pub(crate) syncs: Counter,
     pub(crate) operations: Counter,
@@ -96,4 +105,31 @@ pub(crate) struct Counters {
     pub(crate) scrubbed_bytes: Counter,
     pub(crate) checkpoints: Counter,
     pub(crate) full_disk_waits: Counter,
+}
+
+impl Counters {
+    /// Counts a batch that took this long to write and sync.
+    pub(crate) fn count_flush(&self, duration: Duration) {
+        let duration_us = duration.as_micros() as u64;
+        let bucket = FLUSH_BOUNDS_US.partition_point(|bound_us| *bound_us < duration_us);
+        self.flushes[bucket].add(1);
+        self.flush_us.add(duration_us);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_flush_counts_under_the_first_bound_that_holds_it() {
+        let counters = Counters::default();
+
+        for duration_us in [0, 250, 251, 3_000_001] {
+            counters.count_flush(Duration::from_micros(duration_us));
+        }
+
+        let flushes = counters.flushes.each_ref().map(Counter::get);
+        assert_eq!(flushes, [2, 1, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 1]);
+    }
 }

@@ -7,6 +7,7 @@ use crate::credentials::reload::Reloader;
 use crate::credentials::tls::{Certificate, PairFiles, TlsError};
 use crate::error::RunError;
 use crate::platform::Platform;
+use crate::process_metrics;
 use crate::shutdown::Shutdown;
 use hikyaku_cluster::Clock;
 use hikyaku_delivery::ports::Ports;
@@ -76,6 +77,7 @@ impl ClientListener {
         )
         .with_startup_gate(gate)
         .with_reset_requests(platform.reset_requests());
+        gateway.add_metrics(Arc::new(process_metrics::write));
         if let Some(tls) = tls {
             let metrics = tls.certificate.metrics();
             gateway = gateway.with_tls(tls.port);

@@ -252,8 +252,10 @@ impl Shared {
             .values()
             .filter(|segment| segment.heat == Heat::Hot);
         let hot = hot.count() as u64 + 1;
+        let flushes = self.counters.flushes.each_ref().map(|count| count.get());
         LogStats {
-            batches: self.counters.batches.get(),
+            batches: flushes.iter().sum(),
+            flushes,
             flush_us: self.counters.flush_us.get(),
             syncs: self.counters.syncs.get(),
             operations: self.counters.operations.get(),

@@ -163,9 +163,8 @@ impl Writer {
             }
             self.marked = false;
             shared.counters.syncs.add(1);
-            shared.counters.batches.add(1);
             let elapsed = begun.elapsed();
-            shared.counters.flush_us.add(elapsed.as_micros() as u64);
+            shared.counters.count_flush(elapsed);
             // A simulated flush takes its time before this step.
             let duration = elapsed + shared.disk().simulated_flush_time();
             lock(&shared.flush_time).record(batch.len(), duration, begun + elapsed);
