@@ -42,6 +42,7 @@ mod service;
 pub mod status;
 mod stop;
 mod tenant_actions;
+mod tenant_names;
 mod token;
 mod usage_metrics;
 

@@ -16,6 +16,7 @@ use crate::console::guards::check_host;
 use crate::limit_metrics;
 use crate::metrics_pages::{self, Filter};
 use crate::service::StartupState;
+use crate::tenant_names;
 
 /// Renders the metrics of the whole process.
 pub(crate) type ProcessMetrics = Arc<dyn Fn() -> String + Send + Sync>;
@@ -89,6 +90,7 @@ impl MetricsEndpoint {
         let mut text = page(&records, &filter);
         if head.uri.path() == "/metrics/tenants" {
             text += &limit_metrics::page(records.node(), filter.tenant, filter.top).await;
+            text += &tenant_names::of_page(records.node(), &text);
         }
         (StatusCode::OK, text)
     }

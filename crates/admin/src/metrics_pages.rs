@@ -33,7 +33,7 @@ pub(crate) struct Filter {
     pub(crate) tenant: Option<TenantId>,
     /// Only queues whose names begin with this.
     prefix: String,
-    /// The number of queues or tenants with series of their own: those with the most messages.
+    /// The number of queues or tenants with series of their own, in each family.
     pub(crate) top: usize,
 }
 
@@ -118,7 +118,22 @@ impl Waiting {
 /// A family of series: the end of its name, its help, and how its value is written.
 type Family = (&'static str, &'static str, fn(&Waiting) -> String);
 
-const FAMILIES: [Family; 6] = [
+/// Stored messages by the values of their labels.
+type Rows = BTreeMap<Vec<String>, Waiting>;
+
+const AGE: Family = (
+    "oldest_message_age_seconds",
+    "Age of the oldest message that has been received fewer than three times.",
+    |waiting| {
+        format!(
+            "{}.{:03}",
+            waiting.oldest_ms / 1_000,
+            waiting.oldest_ms % 1_000
+        )
+    },
+);
+
+const SIZES: [Family; 5] = [
     (
         "messages_visible",
         "Messages available to be received.",
@@ -140,11 +155,6 @@ const FAMILIES: [Family; 6] = [
         |it| it.delayed.to_string(),
     ),
     (
-        "oldest_message_age_seconds",
-        "Age of the oldest message that has been received fewer than three times.",
-        |it| format!("{}.{:03}", it.oldest_ms / 1_000, it.oldest_ms % 1_000),
-    ),
-    (
         "stored_bytes",
         "Size of stored message bodies and attributes, in bytes.",
         |it| it.stored_bytes.to_string(),
@@ -156,7 +166,7 @@ pub(crate) fn queues(records: &Records, filter: &Filter) -> String {
     let node = records.node();
     let of_queue = |tenant: TenantId, name: &str| vec![tenant.to_string(), name.to_owned()];
     let rows = rows(node, filter, of_queue);
-    page("hikyaku_queue", &["tenant", "queue"], rows, filter.top)
+    page("hikyaku_queue", &["tenant", "queue"], &rows, filter.top)
         + &outcome_metrics::write(node, filter.top, |queue| filter.matches(queue))
 }
 
@@ -166,16 +176,12 @@ pub(crate) fn tenants(records: &Records, filter: &Filter) -> String {
     let rows = rows(node, filter, |tenant, _| vec![tenant.to_string()]);
     let mut totals = records.meter().totals();
     totals.retain(|tenant, _| filter.tenant.is_none_or(|only| only == *tenant));
-    page("hikyaku_tenant", &["tenant"], rows, filter.top)
+    page("hikyaku_tenant", &["tenant"], &rows, filter.top)
         + &usage_metrics::counters(&totals, filter.top, OTHER)
 }
 
 /// The messages in the partitions that this node leads, added up by the labels of their queues.
-fn rows(
-    node: &Node,
-    filter: &Filter,
-    labels: impl Fn(TenantId, &str) -> Vec<String>,
-) -> BTreeMap<Vec<String>, Waiting> {
+fn rows(node: &Node, filter: &Filter, labels: impl Fn(TenantId, &str) -> Vec<String>) -> Rows {
     let led = node.partitions().into_iter();
     let led: Vec<_> = led.filter(|it| it.leadership().serving).collect();
     let mut queues: BTreeMap<QueueId, Waiting> = BTreeMap::new();
@@ -190,7 +196,7 @@ fn rows(
         }
     }
     let led: BTreeSet<PartitionId> = led.iter().map(|it| it.partition()).collect();
-    let mut rows: BTreeMap<Vec<String>, Waiting> = BTreeMap::new();
+    let mut rows = Rows::new();
     for record in node.catalogue().all() {
         if !filter.matches(&record) {
             continue;
@@ -208,30 +214,41 @@ fn rows(
     rows
 }
 
-/// Writes the rows with the most messages, and the sum of all others.
-fn page(prefix: &str, names: &[&str], rows: BTreeMap<Vec<String>, Waiting>, top: usize) -> String {
-    let mut rows: Vec<(Vec<String>, Waiting)> = rows.into_iter().collect();
-    // The sort is stable: rows with equal counts stay in the order of their labels.
-    rows.sort_by_key(|(_, waiting)| Reverse(waiting.messages()));
-    let others = rows.split_off(top.min(rows.len()));
-    if !others.is_empty() {
-        let mut sum = Waiting::default();
-        others.iter().for_each(|(_, waiting)| sum.add(waiting));
-        rows.push((vec![OTHER.to_owned(); names.len()], sum));
-    }
+/// Writes the `top` rows of each family, and the sum of all others.
+fn page(prefix: &str, names: &[&str], rows: &Rows, top: usize) -> String {
     let labelled = |labels: &[String]| {
         let labels = names.iter().zip(labels);
         let labels = labels.map(|(name, value)| format!("{name}=\"{}\"", escaped(value)));
         labels.collect::<Vec<_>>().join(",")
     };
-    let rows = rows.iter().map(|(labels, it)| (labelled(labels), it));
-    let rows: Vec<(String, &Waiting)> = rows.collect();
+    let first_by = |rank: fn(&Waiting) -> u64| {
+        let mut rows: Vec<_> = rows.iter().collect();
+        // The sort is stable: rows of equal rank stay in the order of their labels.
+        rows.sort_by_key(|(_, waiting)| Reverse((rank(waiting), waiting.messages())));
+        let (first, others) = rows.split_at(top.min(rows.len()));
+        let first = first
+            .iter()
+            .map(|(labels, waiting)| (labelled(labels), **waiting));
+        let mut first: Vec<_> = first.collect();
+        if !others.is_empty() {
+            let mut sum = Waiting::default();
+            others.iter().for_each(|(_, waiting)| sum.add(waiting));
+            first.push((labelled(&vec![OTHER.to_owned(); names.len()]), sum));
+        }
+        first
+    };
     let mut page = String::new();
-    for (name, help, show) in FAMILIES {
+    let mut write = |(name, help, show): Family, rows: &[(String, Waiting)]| {
         let name = format!("{prefix}_{name}");
         let series = rows.iter().map(|(labels, waiting)| (labels, show(waiting)));
         write_family(&mut page, ("gauge", &name, help), series);
+    };
+    let largest = first_by(Waiting::messages);
+    for family in SIZES {
+        write(family, &largest);
     }
+    // Otherwise one old message in a small queue would hide the ages of all others in `_other`.
+    write(AGE, &first_by(|waiting| waiting.oldest_ms));
     page
 }
 
@@ -245,7 +262,7 @@ fn escaped(value: &str) -> String {
 mod tests {
     use super::*;
 
-    fn rows(rows: &[(&str, u64)]) -> BTreeMap<Vec<String>, Waiting> {
+    fn rows(rows: &[(&str, u64)]) -> Rows {
         let rows = rows.iter().map(|(name, visible)| {
             let waiting = Waiting {
                 visible: *visible,
@@ -265,7 +282,7 @@ mod tests {
     #[test]
     fn the_largest_queues_have_series_of_their_own() {
         let rows = rows(&[("a", 1), ("b", 1_500), ("c", 0), ("d", 2)]);
-        let page = page("hikyaku_queue", &["tenant", "queue"], rows, 2);
+        let page = page("hikyaku_queue", &["tenant", "queue"], &rows, 2);
         assert_eq!(
             lines(&page, "hikyaku_queue_messages_visible{"),
             [
@@ -279,9 +296,25 @@ mod tests {
     }
 
     #[test]
+    fn the_age_of_a_small_queue_with_an_old_message_has_a_series_of_its_own() {
+        let mut rows = rows(&[("dead-letters", 1), ("orders", 1_500)]);
+        rows.values_mut().next().unwrap().oldest_ms = 90_000;
+
+        let page = page("q", &["tenant", "queue"], &rows, 1);
+
+        assert_eq!(
+            lines(&page, "q_oldest_message_age_seconds{"),
+            [
+                r#"q_oldest_message_age_seconds{tenant="000000000000",queue="dead-letters"} 90.000"#,
+                r#"q_oldest_message_age_seconds{tenant="_other",queue="_other"} 1.500"#,
+            ]
+        );
+    }
+
+    #[test]
     fn special_characters_in_a_name_are_escaped() {
         let rows = rows(&[("a\"} 1\nb\\", 7)]);
-        let page = page("hikyaku_queue", &["tenant", "queue"], rows, 9);
+        let page = page("hikyaku_queue", &["tenant", "queue"], &rows, 9);
         let expected = "hikyaku_queue_messages_visible\
                         {tenant=\"000000000000\",queue=\"a\\\"} 1\\nb\\\\\"} 7";
         assert_eq!(lines(&page, "hikyaku_queue_messages_visible{"), [expected]);

@@ -1,15 +1,14 @@
-//! The part of `/metrics/queues` about duplicate work, dead letters and expiry.
+//! The part of `/metrics/queues` about traffic, duplicate work, dead letters and expiry.
 //!
-//! Each family has at most `top` queues, shared between tenants and chosen by how much they need attention. There is no series
-//! for the others: their sum would jump whenever the choice changes, and look like new events.
+//! Each family has at most `top` queues, shared between tenants and chosen by how busy they are or how much they need attention.
+//! There is no series for the others: their sum would jump whenever the choice changes, and look like new events.
 
 use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::sync::Arc;
 
-use hikyaku_cluster::{Node, OutcomeTotals, Outcomes, keep_first_of_each_tenant};
+use hikyaku_cluster::{Node, OutcomeTotals, Outcomes, Traffic, keep_first_of_each_tenant};
 use hikyaku_metadata::QueueRecord;
-use hikyaku_prometheus::write_family;
+use hikyaku_prometheus::{write_family, write_histogram};
 use hikyaku_queue::QueueId;
 
 /// A family of counters: its name, its help, and how to read its value.
@@ -67,9 +66,30 @@ pub(crate) fn write(node: &Node, top: usize, is_wanted: impl Fn(&QueueRecord) ->
         .filter(|queue| is_wanted(queue));
     let queues: Queues = wanted.map(|queue| (queue.descriptor.id, queue)).collect();
     let mut page = String::new();
+    write_traffic(&mut page, node, &queues, top);
     write_outcomes(&mut page, node, &queues, top);
     write_retentions(&mut page, node, &queues, top);
     page
+}
+
+fn write_traffic(page: &mut String, node: &Node, queues: &Queues, top: usize) {
+    let busiest = node.busiest_queues(top, |queue| Some(queues.get(&queue)?.tenant));
+    let mut write = |name, help, read: fn(&Traffic) -> u64| {
+        let series = busiest
+            .iter()
+            .map(|(queue, traffic)| (labels(&queues[queue]), read(traffic)));
+        write_family(page, ("counter", name, help), series);
+    };
+    write(
+        "hikyaku_queue_messages_sent_total",
+        "Messages that were sent or delivered to the queue, excluding duplicates.",
+        |traffic| traffic.sent,
+    );
+    write(
+        "hikyaku_queue_messages_deleted_total",
+        "Successful message deletions.",
+        |traffic| traffic.deleted,
+    );
 }
 
 fn write_outcomes(page: &mut String, node: &Node, queues: &Queues, top: usize) {
@@ -140,21 +160,11 @@ fn write_processing(page: &mut String, totals: &[(String, OutcomeTotals)]) {
     );
     write_family::<&str, u64>(page, family, []);
     for (labels, OutcomeTotals { outcomes, .. }) in totals {
-        let (durations, count) = (&outcomes.processing, outcomes.processing.count());
-        let mut line = |suffix: &str, bound: &str, value: f64| {
-            writeln!(page, "{PROCESSING}_{suffix}{{{labels}{bound}}} {value}")
-                .expect("a String takes every character");
-        };
-        for bound_ms in PROCESSING_BOUNDS_MS {
-            line(
-                "bucket",
-                &format!(",le=\"{}\"", seconds(bound_ms)),
-                durations.count_up_to(bound_ms) as f64,
-            );
-        }
-        line("bucket", ",le=\"+Inf\"", count as f64);
-        line("sum", "", seconds(durations.sum_ms()));
-        line("count", "", count as f64);
+        let durations = &outcomes.processing;
+        let buckets = PROCESSING_BOUNDS_MS
+            .map(|bound_ms| (seconds(bound_ms), durations.count_up_to(bound_ms)));
+        let sum = seconds(durations.sum_ms());
+        write_histogram(page, PROCESSING, labels, buckets, sum, durations.count());
     }
 }
 

@@ -59,7 +59,7 @@ pub use api::tenant_limits::LimitUsage;
 pub use consumer::Consumer;
 pub use consumption::{
     ConsumerActivity, ConsumptionReport, Durations, LateReceive, OutcomeTotals, Outcomes,
-    QueueConsumption, keep_first_of_each_tenant,
+    QueueConsumption, Traffic, keep_first_of_each_tenant,
 };
 pub use encryption::cipher::is_ciphertext;
 pub use encryption::error::KeyError;

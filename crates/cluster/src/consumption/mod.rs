@@ -8,6 +8,7 @@ mod ranking;
 mod recent;
 mod report;
 mod table;
+mod traffic;
 mod window;
 
 pub use durations::Durations;
@@ -16,3 +17,4 @@ pub use ranking::keep_first_of_each_tenant;
 pub use recent::{CONSUMERS_REPORTED, ConsumerActivity, QueueConsumption};
 pub use report::ConsumptionReport;
 pub use table::{ConsumptionTable, OutcomeTotals};
+pub use traffic::Traffic;

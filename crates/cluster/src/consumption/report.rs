@@ -11,6 +11,7 @@ use hikyaku_queue::{Descriptor, PartitionId, QueueId};
 use super::outcomes::Outcomes;
 use super::recent::QueueConsumption;
 use super::table::{CONSUMER_LIFE, OutcomeTotals};
+use super::traffic::Traffic;
 use crate::metadata::cluster_view::ClusterView;
 use crate::node::Node;
 
@@ -75,6 +76,16 @@ impl Node {
         owner_if_wanted: impl Fn(QueueId) -> Option<TenantId>,
     ) -> Vec<OutcomeTotals> {
         self.view().consumption.totals(max, owner_if_wanted)
+    }
+
+    /// The messages that this node has counted as a leader; see `TrafficTable::busiest`.
+    pub fn busiest_queues(
+        &self,
+        max: usize,
+        owner_if_wanted: impl Fn(QueueId) -> Option<TenantId>,
+    ) -> Vec<(QueueId, Traffic)> {
+        let traffic = &self.view().consumption.traffic;
+        traffic.busiest(max, owner_if_wanted)
     }
 
     /// Counts dead letters of subscriptions, rules or schedules that a queue has taken from this node.

@@ -18,6 +18,7 @@ use tokio::time::Instant;
 use super::outcomes::Outcomes;
 use super::ranking::keep_first_of_each_tenant;
 use super::recent::{ConsumerActivity, QueueConsumption};
+use super::traffic::TrafficTable;
 use super::window::Window;
 use crate::consumer::Consumer;
 use crate::partition::is_within_share;
@@ -45,6 +46,8 @@ type OwnerOf = Box<dyn Fn(QueueId) -> Option<TenantId> + Send + Sync>;
 
 /// See the module.
 pub struct ConsumptionTable {
+    /// Kept apart, so that a queue without consumers needs no entry of 3 KiB.
+    pub(crate) traffic: TrafficTable,
     owner_of: OwnerOf,
     state: Mutex<State>,
     /// The latest report of each process.
@@ -128,6 +131,7 @@ impl ConsumptionTable {
             swept_at: Instant::now(),
         };
         Self {
+            traffic: TrafficTable::default(),
             owner_of: Box::new(owner_of),
             state: Mutex::new(state),
             reports: Mutex::default(),

@@ -481,6 +481,8 @@ impl LeaderTask {
             self.report_due_ticks();
             self.pending_deliveries.prune(now);
             self.work.close_period(since);
+            let traffic = self.message_rates.current_traffic();
+            self.view.consumption.traffic.add(traffic);
             self.message_rates.close_period(since);
             self.report_outcomes();
             self.sweep_deleted_queues(now);

@@ -11,7 +11,7 @@ use std::time::Duration;
 use hikyaku_queue::QueueId;
 use hikyaku_tasks::Mutex;
 
-use crate::consumption::Outcomes;
+use crate::consumption::{Outcomes, Traffic};
 
 /// Periods in an average: short enough to follow a change, long enough for steady numbers.
 const PERIODS: usize = 5;
@@ -132,6 +132,17 @@ impl RateCounter {
     pub fn count_outcomes(&self, queue: QueueId, outcomes: &Outcomes) {
         self.latest
             .count(queue, |counts| counts.outcomes.add(outcomes));
+    }
+
+    /// The queues that have had messages in the current period.
+    pub fn current_traffic(&self) -> impl Iterator<Item = (QueueId, Traffic)> {
+        self.queues.iter().filter_map(|(queue, [current, ..])| {
+            let traffic = Traffic {
+                sent: current.sent as u64,
+                deleted: current.deleted as u64,
+            };
+            (traffic != Traffic::default()).then_some((*queue, traffic))
+        })
     }
 
     /// Closes a period of this length.

@@ -1,6 +1,6 @@
 //! The operators' port: its own certificate, and metrics with a token that allows nothing else.
 
-use crate::harness::{Client, Node, Pair, free_address};
+use crate::harness::{Client, Node, Pair, WAIT, free_address};
 use std::fs;
 use std::net::SocketAddr;
 use tempfile::TempDir;
@@ -89,6 +89,16 @@ async fn every_queue_has_metrics_without_being_configured() {
     let (_, page) = port.ask("GET", "/metrics/tenants", OPERATORS).await;
     let line = "hikyaku_tenant_messages_visible{tenant=\"000000000000\"} 1";
     assert!(page.lines().any(|found| found == line), "{page}");
+    let line = "hikyaku_tenant_info{tenant=\"000000000000\",name=\"default\"} 1";
+    assert!(page.lines().any(|found| found == line), "{page}");
+    let line = "hikyaku_queue_messages_sent_total{tenant=\"000000000000\",queue=\"orders\"} 1";
+    let counted = WAIT.until(line, async || {
+        let (_, page) = port.ask("GET", "/metrics/queues", READERS).await;
+        Ok(page.lines().any(|found| found == line))
+    });
+    counted.await.unwrap();
+    let (_, public) = client.get("/metrics").await;
+    assert!(!public.contains("orders") && !public.contains("tenant_info"));
     port.node.stop().await;
 }
 
