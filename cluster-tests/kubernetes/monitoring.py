@@ -1,7 +1,8 @@
 """Tests alerts and dashboards with a real Prometheus: monitoring.py TOOLS BINARY [HELM_FLAG...]
 
-Three nodes and a router run as processes. Prometheus scrapes them with the endpoints, pod labels and relabelling of the
-rendered chart, and evaluates the rendered rules without their `for`, so an alert that would be pending fires.
+Three nodes and a router run as processes. One Prometheus scrapes them with the endpoints, pod labels and relabelling of
+the rendered chart, and another with the prometheus.yml of docs/monitoring.md. Both evaluate the rules without their
+`for`, so an alert that would be pending fires.
 """
 
 import contextlib
@@ -11,28 +12,33 @@ import secrets
 import sys
 import tempfile
 import time
-import urllib.parse
-import urllib.request
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
+from dataclasses import replace
+from functools import partial
 from pathlib import Path
 from typing import Any
 
+import boto3
 import yaml
 
-from processes import aws_client, expect, free_ports, run, running, sqs
+from processes import expect, free_ports, run, running
+from prometheus import Prometheus, colour
 
-CHART = Path(__file__).resolve().parents[2] / "helm/hikyaku"
+ROOT = Path(__file__).resolve().parents[2]
+CHART = ROOT / "helm/hikyaku"
 NODES = ["q-0", "q-1", "q-2"]
 PODS = [*NODES, "q-router"]
 PARTITIONS = 6
 ACCIDENTS = ["DeadLettersExpiring", "NewDeadLetters", "VisibilityTimeoutTooShort"]
-VARIABLES = {"$namespace": "n", "$release": "q", "$tenant": ".*", "$queue": ".*", "$__rate_interval": "5m"}
+# The manual takes the name of a pod from its host, so each admin port has an address of its own.
+ADMIN_HOSTS = {pod: f"127.0.0.{number}" for number, pod in enumerate(PODS, start=2)}
 
 
 class Release:
     """The rendered chart, and the processes that stand for its pods."""
 
-    def __init__(self, rendered: str, folder: Path) -> None:
+    def __init__(self, rendered: str, binary: str, folder: Path) -> None:
+        self.binary = binary
         self.folder = folder
         # That one measures the speed of this machine.
         self.ignored_alerts = ["SlowSends"]
@@ -41,12 +47,17 @@ class Release:
         files = {name: text for it in objects if it["kind"] == "ConfigMap" for name, text in it["data"].items()}
         self.dashboards = {name: json.loads(text) for name, text in files.items() if name.endswith(".json")}
         self.settings = dict(re.findall(r'^(\S+) = "?(.*?)"?$', files["hikyaku.toml"], re.MULTILINE))
-        self.prometheus_port, *ports = free_ports(1 + 3 * len(PODS))
+        chart_port, manual_port, *ports = free_ports(2 + 3 * len(PODS))
+        self.chart = Prometheus("chart", chart_port, folder, {"$namespace": "n", "$release": "q"})
+        self.manual = Prometheus("manual", manual_port, folder, {"$namespace": "production", "$release": "queues"})
         self.ports = {pod: {name: ports.pop() for name in ("clients", "peers", "admin")} for pod in PODS}
         for token in ("token", "metrics-token"):
             (folder / token).write_text(secrets.token_hex(20))
+        (folder / "metrics.token").symlink_to("metrics-token")
+        (folder / "sealing.key").write_text(secrets.token_hex(64))
         key = "-newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -days 30 -subj /CN=q"
-        names = f"subjectAltName=DNS:{self.settings['cluster.tls.name']},DNS:localhost"
+        names = f"subjectAltName=DNS:{self.settings['cluster.tls.name']}"
+        names += "".join(f",IP:{host}" for host in ADMIN_HOSTS.values())
         run(
             "openssl",
             "req",
@@ -65,14 +76,31 @@ class Release:
 
     def address(self, pod: str, port: str) -> str:
         """Where a named port of a pod listens."""
-        return f"127.0.0.1:{self.ports[pod][port]}"
+        host = ADMIN_HOSTS[pod] if port == "admin" else "127.0.0.1"
+        return f"{host}:{self.ports[pod][port]}"
+
+    def cli(self, *command: str) -> Any:
+        """The JSON output of a command for the first node."""
+        connection = [f"--admin={self.address('q-0', 'admin')}", f"--ca-file={self.folder}/ca.crt"]
+        return json.loads(run(self.binary, "-o", "json", *command, *connection, f"--token-file={self.folder}/token"))
+
+    def client(self, service: str, tenant: str = "default") -> Any:
+        """A client of the router, with a new key of this tenant."""
+        key = self.cli("key", "create", tenant)
+        return boto3.client(
+            service,
+            endpoint_url=f"http://{self.address('q-router', 'clients')}",
+            region_name="us-east-1",
+            aws_access_key_id=key["access_key_id"],
+            aws_secret_access_key=key["secret"],
+        )
 
     def flags(self, pod: str) -> list[str]:
         """The server flags of a pod."""
         flags = {
             "listen": self.address(pod, "clients"),
             "data-dir": self.folder / pod,
-            "auth-accept-any-credentials": "true",
+            "auth-sealing-key-file": self.folder / "sealing.key",
             "admin-listen": self.address(pod, "admin"),
             "admin-token-file": self.folder / "token",
             "admin-metrics-token-file": self.folder / "metrics-token",
@@ -120,49 +148,43 @@ class Release:
             config["tls_config"] = {"ca_file": tls["ca"]["secret"]["key"], "server_name": tls["serverName"]}
         return config
 
-    def configure_prometheus(self) -> list[str]:
-        """Writes the files of Prometheus, and returns its flags."""
-        groups = self.specs["PrometheusRule"]["groups"]
-        groups = [group | {"rules": [rule | {"for": "0s"} for rule in group["rules"]]} for group in groups]
-        (self.folder / "rules.yaml").write_text(yaml.safe_dump({"groups": groups}))
-        config = {
-            "global": {"scrape_interval": "500ms", "evaluation_interval": "500ms"},
-            "rule_files": ["rules.yaml"],
-            "scrape_configs": [self.scrape_config(it) for it in self.specs["PodMonitor"]["podMetricsEndpoints"]],
-        }
-        (self.folder / "prometheus.yaml").write_text(yaml.safe_dump(config))
+    def configure_chart(self) -> list[str]:
+        """Writes the files of the Prometheus that follows the chart, and returns its flags."""
         self.discover(PODS)
-        return [
-            f"--config.file={self.folder}/prometheus.yaml",
-            f"--storage.tsdb.path={self.folder}/tsdb",
-            f"--web.listen-address=127.0.0.1:{self.prometheus_port}",
-        ]
+        endpoints = self.specs["PodMonitor"]["podMetricsEndpoints"]
+        config = {"rule_files": ["rules.yaml"], "scrape_configs": [self.scrape_config(it) for it in endpoints]}
+        return self.chart.configure(config, self.specs["PrometheusRule"])
 
-    def api(self, path: str, **parameters: str | float) -> Any:
-        """Calls the API of Prometheus."""
-        url = f"http://127.0.0.1:{self.prometheus_port}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"
-        with urllib.request.urlopen(url, timeout=10) as response:
-            return json.load(response)["data"]
+    def configure_manual(self) -> list[str]:
+        """Writes the files of the Prometheus that follows the manual, and returns its flags."""
+        text = (ROOT / "docs/monitoring.md").read_text().split("```yaml\n")[1].split("```")[0]
+        for host, pod in zip(["node-1", "node-2", "node-3", "router-1"], PODS, strict=True):
+            text = text.replace(f"{host}:9326", self.address(pod, "admin"))
+        return self.manual.configure(yaml.safe_load(text), yaml.safe_load((CHART / "files/alerts.yaml").read_text()))
 
-    def query(self, expression: str, at: float | None = None) -> Any:
-        """The series of a query that may use the variables of the dashboards."""
-        for name, value in VARIABLES.items():
-            expression = expression.replace(name, value)
-        return self.api("query", query=expression, time=at or time.time())["result"]
+    def expect(self, what: str, observe: Callable[[Prometheus], object], wanted: object = True) -> None:
+        """Waits until `observe` returns `wanted` for each Prometheus."""
+        expect(f"chart: {what}", lambda: observe(self.chart), wanted)
+        expect(f"manual: {what}", lambda: observe(self.manual), wanted)
 
-    def total(self, expression: str, at: float | None = None) -> float | None:
-        """The sum of a query's series; None without data."""
-        values = [float(it["value"][1]) for it in self.query(expression, at)]
-        return sum(values) if values else None
-
-    def alerts(self) -> list[str]:
-        """The active alerts, with their pods, after the next evaluation of the rules."""
-        time.sleep(0.5)
-        rules = [rule for group in self.api("rules")["groups"] for rule in group["rules"]]
-        assert all(it["health"] == "ok" for it in rules), [it.get("lastError") for it in rules]
-        labels = [alert["labels"] for rule in rules for alert in rule.get("alerts", [])]
-        names = [f"{it['alertname'].removeprefix('Hikyaku')} {it.get('pod', '')}".strip() for it in labels]
+    def alerts(self, prometheus: Prometheus) -> list[str]:
+        """The active alerts, with their pods."""
+        pods = {host: pod for pod, host in ADMIN_HOSTS.items()}
+        names = []
+        for labels in prometheus.alerts():
+            pod = labels.get("pod", "")
+            names.append(f"{labels['alertname'].removeprefix('Hikyaku')} {pods.get(pod, pod)}".strip())
         return sorted(name for name in names if name not in self.ignored_alerts)
+
+    def colours(self, prometheus: Prometheus) -> dict[str, str]:
+        """The colour of each stat panel, by its title."""
+        panels = [panel for board in self.dashboards.values() for panel in board["panels"] if panel["type"] == "stat"]
+        return {panel["title"]: colour(panel, prometheus.total(panel["targets"][0]["expr"])) for panel in panels}
+
+    def totals(self, prometheus: Prometheus, names: Iterable[str]) -> dict[str, float | None]:
+        """The sum of each of these queries of `panels`."""
+        panels = self.panels()
+        return {name: prometheus.total(exact(panels[name])) for name in names}
 
     def panels(self) -> dict[str, str]:
         """Every query of the dashboards, by `DASHBOARD/TITLE`, or `DASHBOARD/LEGEND` in a panel with several."""
@@ -180,19 +202,27 @@ def meta_label(name: str) -> str:
     return "__meta_kubernetes_pod_label_" + re.sub(r"\W", "_", name)
 
 
+def exact(expression: str) -> str:
+    """Replaces each rate, which is an estimate, by the counter under it."""
+    return expression.replace("rate(", "last_over_time(")
+
+
 def check_idle(release: Release) -> None:
     """A new cluster without requests."""
-    expect("each target has an `up` of its own", lambda: release.total("up"), 3 * len(NODES) + 1)
-    expect("all pods are ready", lambda: release.total("hikyaku_ready"), len(PODS))
-    expect("no alert on a new cluster", release.alerts, [])
+    release.expect("each target has an `up` of its own", lambda source: source.total("up"), 3 * len(NODES) + 2)
+    release.expect("all pods are ready", lambda source: source.total("hikyaku_ready"), len(PODS))
+    release.expect("no alert on a new cluster", release.alerts, [])
     panels = release.panels()
     zero = ["cluster/Errors", "cluster/Requests", "tenants/Throttled requests of all tenants"]
-    expect("idle panels show 0", lambda: [release.total(panels[it]) for it in zero], [0] * len(zero))
+    release.expect("idle panels show 0", lambda source: [source.total(panels[name]) for name in zero], [0] * len(zero))
+    release.expect("no stat shows a fault", lambda source: set(release.colours(source).values()), {"blue", "green"})
+    unknown = replace(release.chart, variables={"$namespace": "n", "$release": "unknown"})
+    expect("missing data is not green", lambda: set(release.colours(unknown).values()), {"orange", "red", "text"})
 
 
 def check_dashboards(release: Release) -> None:
     """The panels show exactly what one client did through the router."""
-    client = sqs(f"http://{release.address('q-router', 'clients')}")
+    client = release.client("sqs")
     url = client.create_queue(QueueName="orders", Attributes={"VisibilityTimeout": "900"})["QueueUrl"]
     for delay in [0] * 7 + [900]:
         client.send_message(QueueUrl=url, MessageBody="12345", DelaySeconds=delay)
@@ -204,6 +234,7 @@ def check_dashboards(release: Release) -> None:
         "cluster/Partitions without a leader": 0,
         "cluster/Partitions led": PARTITIONS,
         "cluster/Queues": 1,
+        "cluster/Nodes and routers by version": len(PODS),
         "cluster/Requests": 13,
         "cluster/Errors": 0,
         "queues/sent": 8,
@@ -213,28 +244,51 @@ def check_dashboards(release: Release) -> None:
     }
     for title, count in (("Visible messages", 4), ("Messages in flight", 2), ("Delayed messages", 1)):
         wanted |= {f"queues/{title}": count, f"tenants/{title}": count}
-    panels = release.panels()
-    # A rate is an estimate; the counter under it is exact.
-    exact = {name: panels[name].replace("rate(", "last_over_time(") for name in wanted}
-    expect("panels count everything once", lambda: {name: release.total(it) for name, it in exact.items()}, wanted)
+    release.expect("panels count everything once", lambda source: release.totals(source, wanted), wanted)
     variables = [it["query"] for board in release.dashboards.values() for it in board["templating"]["list"]]
     lists = re.findall(r"label_values\((.*), (\w+)\)", "\n".join(variables))
-    expect(
+    release.expect(
         "every variable has values",
-        lambda: all(any(label in it["metric"] for it in release.query(series)) for series, label in lists),
+        lambda source: all(any(label in it["metric"] for it in source.query(series)) for series, label in lists),
     )
-    expect(
+    panels = release.panels()
+    release.expect(
         f"all {len(panels)} queries return data",
-        lambda: [name for name, it in panels.items() if not release.query(it)],
+        lambda source: [name for name, it in panels.items() if not source.query(it)],
         [],
     )
-    expect("no alert on a cluster in use", release.alerts, [])
+    release.expect("no alert on a cluster in use", release.alerts, [])
+
+
+def check_tenants(release: Release) -> None:
+    """Two tenants use queues of the same name through the router, and leave them empty."""
+    sent = {"acme": 3, "globex": 2}
+    for tenant, count in sent.items():
+        release.cli("tenant", "create", tenant)
+        client = release.client("sqs", tenant)
+        url = client.create_queue(QueueName="busy")["QueueUrl"]
+        for _ in range(count):
+            client.send_message(QueueUrl=url, MessageBody="12345")
+            message = client.receive_message(QueueUrl=url, WaitTimeSeconds=20)["Messages"][0]
+            client.delete_message(QueueUrl=url, ReceiptHandle=message["ReceiptHandle"])
+
+    def traffic(source: Prometheus, panel: str) -> dict[str, float]:
+        return source.by_labels(exact(release.panels()[panel]), "name", "queue")
+
+    for panel, wanted in {
+        "tenants/Messages sent per second": sent | {"default": 8},
+        "tenants/Messages received per second": sent | {"default": 3},
+        "tenants/Messages deleted per second": sent | {"default": 1},
+        "queues/Messages sent per second": {"acme busy": 3, "globex busy": 2, "default orders": 8},
+        "queues/Messages deleted per second": {"acme busy": 3, "globex busy": 2, "default orders": 1},
+    }.items():
+        release.expect(f"{panel}, by name", partial(traffic, panel=panel), wanted)
 
 
 def check_topics(release: Release) -> None:
     """The panels count each publish and each delivery once, whichever process handled it."""
-    endpoint = f"http://{release.address('q-router', 'clients')}"
-    queues, topics = sqs(endpoint), aws_client("sns", endpoint)
+    queues = release.client("sqs")
+    topics = release.client("sns")
     topic = topics.create_topic(Name="events")["TopicArn"]
     for name, attributes in (("all", {}), ("none", {"FilterPolicy": '{"kind": ["other"]}'})):
         url = queues.create_queue(QueueName=name)["QueueUrl"]
@@ -244,15 +298,16 @@ def check_topics(release: Release) -> None:
         )
     for _ in range(3):
         topics.publish(TopicArn=topic, Message="12345")
-    wanted = {"published": 3, "throttled": 0, "{{outcome}}": 6, "dropped": 0, "Topics: backlog": 0}
-    panels = release.panels()
-    exact = {name: panels[f"queues/{name}"].replace("rate(", "last_over_time(") for name in wanted}
-    expect("topic panels count once", lambda: {name: release.total(it) for name, it in exact.items()}, wanted)
+    counts = {"published": 3, "throttled": 0, "{{outcome}}": 6, "dropped": 0, "Topics: backlog": 0}
+    wanted = {f"queues/{name}": count for name, count in counts.items()}
+    release.expect("topic panels count once", lambda source: release.totals(source, wanted), wanted)
+    delivered = 'hikyaku_queue_messages_sent_total{queue="all"}'
+    release.expect("deliveries are traffic of their queue", lambda source: source.total(delivered), 3)
 
 
-def check_accidents(release: Release, binary: str) -> None:
+def check_accidents(release: Release) -> None:
     """Jobs outlast their timeout, and one becomes a dead letter: both show in metrics, alerts and advice."""
-    client = sqs(f"http://{release.address('q-router', 'clients')}")
+    client = release.client("sqs")
     failed = client.create_queue(QueueName="failed", Attributes={"MessageRetentionPeriod": "3600"})["QueueUrl"]
     arn = client.get_queue_attributes(QueueUrl=failed, AttributeNames=["QueueArn"])["Attributes"]["QueueArn"]
     policy = json.dumps({"deadLetterTargetArn": arn, "maxReceiveCount": 2})
@@ -262,14 +317,10 @@ def check_accidents(release: Release, binary: str) -> None:
 
     def counts() -> list[float | None]:
         names = ("redeliveries_total", "late_deletes_total", "processing_seconds_count", "dead_lettered_total")
-        return [release.total(f'hikyaku_queue_{name}{{queue="jobs"}}') for name in names]
+        return [release.chart.total(f'hikyaku_queue_{name}{{queue="jobs"}}') for name in names]
 
     def receive(timeout: int = 1) -> Any:
         return client.receive_message(QueueUrl=url, WaitTimeSeconds=20, VisibilityTimeout=timeout)["Messages"][0]
-
-    def show(*command: str) -> Any:
-        connection = [f"--admin=localhost:{release.ports['q-0']['admin']}", f"--ca-file={release.folder}/ca.crt"]
-        return json.loads(run(binary, "-o", "json", *command, *connection, f"--token-file={release.folder}/token"))
 
     client.receive_message(QueueUrl=url)
     expect("a consumed queue has counters", counts, [0, 0, 0, 0])
@@ -278,15 +329,15 @@ def check_accidents(release: Release, binary: str) -> None:
         first, _ = receive(), receive(timeout=900)
         client.delete_message(QueueUrl=url, ReceiptHandle=first["ReceiptHandle"])
     expect("jobs that ran twice are counted", counts, [3, 3, 3, 0])
-    expect("their alert", release.alerts, ["VisibilityTimeoutTooShort"])
+    release.expect("their alert", release.alerts, ["VisibilityTimeoutTooShort"])
 
     client.send_message(QueueUrl=url, MessageBody="poison")
     receive(timeout=0)
     receive(timeout=0)
     assert "Messages" not in client.receive_message(QueueUrl=url)
     expect("a dead letter is counted", counts, [4, 3, 3, 1])
-    expect("its alerts", release.alerts, ACCIDENTS)
-    advice = [advice["Text"] for advice in show("queue", "show", "jobs")["Consumption"]["Advice"]]
+    release.expect("its alerts", release.alerts, ACCIDENTS)
+    advice = [advice["Text"] for advice in release.cli("queue", "show", "jobs")["Consumption"]["Advice"]]
     assert advice[0].startswith("100 % of messages take longer than the 1 s timeout; p99 is "), advice
     assert advice[1].startswith("its dead-letter queue failed keeps messages for 60 min, less than its own 4 days"), (
         advice
@@ -295,12 +346,21 @@ def check_accidents(release: Release, binary: str) -> None:
     release.ignored_alerts += ACCIDENTS
 
 
+def check_old_messages(release: Release) -> None:
+    """A dead letter and the messages of other queues each raise their own alert, once they are old."""
+    rules = [rule for group in release.specs["PrometheusRule"]["groups"] for rule in group["rules"]]
+    expression = next(rule["expr"] for rule in rules if rule.get("alert") == "HikyakuOldMessages")
+    at_any_age = expression.replace("> 86400", "> 0")
+    wanted = {"all", "failed", "orders"}
+    release.expect("old messages by queue", lambda source: set(source.by_labels(at_any_age, "queue")), wanted)
+
+
 def counts_leader_changes_once(release: Release) -> bool:
     """Compares the panel with the terms that each partition went through."""
     at = time.time() - 1
-    samples = release.query("hikyaku_raft_term[5m]", at)
+    samples = release.chart.query("hikyaku_raft_term[5m]", at)
     terms = {(it["metric"]["partition"], term) for it in samples for _, term in it["values"]}
-    shown = release.total(release.panels()["cluster/Leader changes in 5 minutes"], at)
+    shown = release.chart.total(release.panels()["cluster/Leader changes in 5 minutes"], at)
     return shown is not None and 0 < shown <= len(terms) - PARTITIONS
 
 
@@ -310,31 +370,39 @@ def main(tools: str, binary: str, *helm_flags: str) -> None:
     rendered = run(f"{tools}/bin/helm", "template", "q", CHART, "--namespace=n", "--values", values, *helm_flags)
     with contextlib.ExitStack() as stack:
         folder = Path(stack.enter_context(tempfile.TemporaryDirectory()))
-        release = Release(rendered, folder)
+        release = Release(rendered, binary, folder)
         commands = {pod: [binary, "server", *release.flags(pod)] for pod in PODS}
-        commands["prometheus"] = [f"{tools}/bin/prometheus", *release.configure_prometheus()]
+        commands["chart"] = [f"{tools}/bin/prometheus", *release.configure_chart()]
+        commands["manual"] = [f"{tools}/bin/prometheus", *release.configure_manual()]
         processes = {
             name: stack.enter_context(running(it, folder / f"{name}.log", {})) for name, it in commands.items()
         }
         check_idle(release)
         check_dashboards(release)
+        check_tenants(release)
         check_topics(release)
-        check_accidents(release, binary)
+        check_accidents(release)
+        check_old_messages(release)
 
-        first = release.query("topk(1, sum by (pod) (last_over_time(hikyaku_raft_leader[1m])))")[0]["metric"]["pod"]
+        (first,) = release.chart.by_labels("topk(1, sum by (pod) (last_over_time(hikyaku_raft_leader[1m])))", "pod")
         second, last = (pod for pod in NODES if pod != first)
         processes[first].kill()
-        expect("one node down", release.alerts, ["NoFailureTolerated", f"PodDown {first}"])
+        release.expect("one node down", release.alerts, ["NoFailureTolerated", f"PodDown {first}"])
         release.discover([second, last, "q-router"])
-        expect("one node vanished", release.alerts, ["NoFailureTolerated", "NodeMissing"])
+        expect("one node vanished", lambda: release.alerts(release.chart), ["NoFailureTolerated", "NodeMissing"])
         expect("leader changes count once", lambda: counts_leader_changes_once(release))
 
         processes[second].kill()
         release.discover(PODS)
-        outage = ["QuorumLost", f"NotReady {last}", "NotReady q-router", *["PartitionWithoutLeader"] * PARTITIONS]
-        expect("two nodes down", release.alerts, sorted([*outage, f"PodDown {first}", f"PodDown {second}"]))
+        outage = ["QuorumLost", f"NotReady {last}", "NotReady q-router"]
+        release.expect("two nodes down", release.alerts, sorted([*outage, f"PodDown {first}", f"PodDown {second}"]))
+        release.expect(
+            "the outage is red",
+            lambda source: [title for title, shown in release.colours(source).items() if shown == "red"],
+            ["Nodes ready", "Routers ready", "Partitions without a leader"],
+        )
         release.discover([last, "q-router"])
-        expect("two nodes vanished", release.alerts, sorted([*outage, "NodeMissing"]))
+        expect("two nodes vanished", lambda: release.alerts(release.chart), sorted([*outage, "NodeMissing"]))
 
 
 if __name__ == "__main__":
