@@ -24,6 +24,7 @@ pub mod restore;
 pub mod routing;
 pub mod target_inputs;
 mod topics;
+pub mod trace;
 mod webhooks;
 
 use std::sync::Arc;

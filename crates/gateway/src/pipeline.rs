@@ -189,8 +189,7 @@ impl Pipeline<'_> {
         let outcome = served.unwrap_or_else(|error| self.reject(target, error));
         self.meter(&outcome, begun);
         if let Some(span) = span {
-            let action = outcome.action.map(ActionId::label);
-            trace::finish(&span, action, outcome.error, &outcome.response);
+            trace::finish(&span, outcome.action, outcome.error, &outcome.response);
         }
         self.end_turn(outcome.error).await;
         outcome.response
@@ -245,6 +244,7 @@ impl Pipeline<'_> {
     ) -> Result<Outcome, AwsError> {
         let (caller, body, memory) = self.authenticate(target, body).await?;
         target.tenant = caller.tenant().id;
+        trace::name_tenant(target.tenant);
         if target.action.is_none() && !caller.is_exchange() {
             // Until the form is parsed, errors are those of the service that the request is signed for.
             target.service = ServiceId::signed_as(caller.signed_service());
@@ -422,7 +422,7 @@ impl Pipeline<'_> {
         let parsed = S::parse(request.input, &context)
             .inspect_err(|error| audit::malformed::<S>(&context, error));
         let parsed = parsed.map_err(failed)?;
-        trace::describe(context.tenant, S::destination(&parsed));
+        trace::name_destination(S::destination(&parsed));
         let audit_rule = S::audit_rule(action);
         context.granted = match S::authorise(&parsed, &context).await {
             Ok(granted) => granted,

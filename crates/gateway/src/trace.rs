@@ -2,13 +2,15 @@
 //! Bodies, receipt handles and credentials are in no span.
 
 use hikyaku_cluster::{Entropy, trace};
+use hikyaku_delivery::trace::{EVENTBRIDGE, SNS};
+use hikyaku_metadata::TenantId;
+use hikyaku_trace_context::{TRACEPARENT, TraceContext};
 use http::HeaderMap;
-use opentelemetry::trace::{SpanContext, SpanKind, Status, TraceContextExt};
+use opentelemetry::trace::{SpanKind, Status, TraceContextExt};
 use opentelemetry::{Context, KeyValue};
 
-use crate::action_label::ActionLabel;
-use crate::auth::tenant::Tenant;
 use crate::http::connection::Response;
+use crate::services::{ActionId, ServiceId};
 
 /// The name of a span whose request names no action.
 const UNKNOWN: &str = "unknown";
@@ -16,51 +18,39 @@ const UNKNOWN: &str = "unknown";
 /// Begins the span of a request that is to be traced. Its client decides that, if it says so; of all others a part is
 /// traced, `ratio`.
 pub(crate) fn begin(headers: &HeaderMap, ratio: f64, entropy: &dyn Entropy) -> Option<Context> {
-    let parent = match client_span(headers) {
-        Some(parent) if parent.is_sampled() => Context::new().with_remote_span_context(parent),
+    let header = |name| headers.get(name)?.to_str().ok();
+    let parent = match TraceContext::from_either(header(TRACEPARENT), header("x-amzn-trace-id")) {
+        Some(parent) if parent.is_sampled => trace::remote_parent(parent),
         Some(_) => return None,
         None if entropy.draw_u128() as f64 <= ratio * u128::MAX as f64 => Context::new(),
         None => return None,
     };
-    let attributes = vec![
-        KeyValue::new("messaging.system", "aws_sqs"),
-        KeyValue::new("rpc.system", "aws-api"),
-    ];
+    let attributes = vec![KeyValue::new("rpc.system", "aws-api")];
     Some(trace::begin(&parent, UNKNOWN, SpanKind::Server, attributes))
 }
 
-/// The span of the client, by W3C Trace Context or else by the header of AWS X-Ray.
-fn client_span(headers: &HeaderMap) -> Option<SpanContext> {
-    let header = |name| headers.get(name)?.to_str().ok();
-    let standard = header("traceparent").and_then(trace::read_traceparent);
-    standard.or_else(|| read_xray(header("x-amzn-trace-id")?))
+/// Adds the caller's tenant.
+pub(crate) fn name_tenant(tenant: TenantId) {
+    trace::describe(|| vec![KeyValue::new(trace::TENANT, tenant.to_string())]);
 }
 
-/// Reads `Root=1-5759e988-bd862e3fe1be46a994272793;Parent=53995c3f42cd8ad8;Sampled=1`. Load balancers send the root
-/// alone, which names no span.
-fn read_xray(text: &str) -> Option<SpanContext> {
-    let part = |name| {
-        let mut parts = text.split(';').map(str::trim);
-        parts.find_map(|part| part.strip_prefix(name))
-    };
-    let trace = part("Root=1-")?.replace('-', "");
-    let is_sampled = match part("Sampled=")? {
-        "1" => true,
-        "0" => false,
-        _ => return None,
-    };
-    trace::remote_span(&trace, part("Parent=")?, is_sampled)
-}
-
-/// Adds the caller's tenant, and the name of the resource that the request is for.
-pub(crate) fn describe(tenant: &Tenant, destination: Option<&str>) {
+/// Adds the name of the resource that the request is for.
+pub(crate) fn name_destination(destination: Option<&str>) {
     trace::describe(|| {
-        let destination =
-            destination.map(|it| KeyValue::new("messaging.destination.name", it.to_owned()));
-        let mut attributes = vec![KeyValue::new("hikyaku.tenant", tenant.id.to_string())];
-        attributes.extend(destination);
-        attributes
+        let attribute = |name: &str| KeyValue::new("messaging.destination.name", name.to_owned());
+        destination.map(attribute).into_iter().collect()
     });
+}
+
+/// The attribute `rpc.service`, as the AWS SDKs name the service, and `messaging.system` if it has messages.
+fn service_names(service: ServiceId) -> (&'static str, Option<&'static str>) {
+    match service {
+        ServiceId::Sqs => ("SQS", Some("aws_sqs")),
+        ServiceId::Sns => ("SNS", Some(SNS)),
+        ServiceId::Events => ("EventBridge", Some(EVENTBRIDGE)),
+        ServiceId::Scheduler => ("Scheduler", None),
+        ServiceId::Sts => ("STS", None),
+    }
 }
 
 /// Adds the number of messages of a batch, or of those that were received.
@@ -71,16 +61,26 @@ pub(crate) fn count_messages(count: usize) {
 /// Names the span after its action, and adds how the request was answered.
 pub(crate) fn finish(
     span: &Context,
-    action: Option<ActionLabel>,
+    action: Option<ActionId>,
     error: Option<&'static str>,
     response: &Response,
 ) {
     let span = span.span();
     if let Some(action) = action {
-        let name = action.name;
-        span.update_name(name);
+        let (service, system) = service_names(action.service);
+        let action = action.label();
+        span.update_name(action.name);
+        // The label of an action can have its service as a prefix.
+        let name = action
+            .name
+            .split_once(':')
+            .map_or(action.name, |(_, name)| name);
         span.set_attribute(KeyValue::new("rpc.method", name));
-        span.set_attribute(KeyValue::new("messaging.operation.name", name));
+        span.set_attribute(KeyValue::new("rpc.service", service));
+        if let Some(system) = system {
+            span.set_attribute(KeyValue::new("messaging.system", system));
+            span.set_attribute(KeyValue::new("messaging.operation.name", name));
+        }
         if let Some(kind) = action.operation_type {
             span.set_attribute(KeyValue::new("messaging.operation.type", kind));
         }
@@ -131,13 +131,5 @@ mod tests {
             assert!(begun(name, value, 1.0));
             assert!(!begun(name, value, 0.0));
         }
-    }
-
-    #[test]
-    fn the_header_of_xray_names_trace_and_span() {
-        let header = "Root=1-5759e988-bd862e3fe1be46a994272793;Parent=53995c3f42cd8ad8;Sampled=1";
-        let span = read_xray(header).unwrap();
-        assert_eq!(span.trace_id().to_string(), TRACE);
-        assert_eq!(span.span_id().to_string(), "53995c3f42cd8ad8");
     }
 }

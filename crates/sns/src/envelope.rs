@@ -136,6 +136,16 @@ fn write_attributes(attributes: &MessageAttributes<'_>, out: &mut String) {
     out.push_str("\n  }");
 }
 
+/// The value of a message attribute in an envelope of [`write()`], still escaped. It reads only the lines of the attributes,
+/// which come last.
+pub(crate) fn escaped_attribute<'a>(envelope: &'a str, name: &str) -> Option<&'a str> {
+    let lines = envelope.strip_suffix("\n  }\n}")?.rsplit('\n');
+    let mut attributes = lines.map_while(|line| line.strip_prefix("    \""));
+    let members = attributes.find_map(|line| line.strip_prefix(name)?.strip_prefix("\" : "))?;
+    let (_, value) = members.split_once(",\"Value\":\"")?;
+    value.trim_end_matches(',').strip_suffix("\"}")
+}
+
 /// Writes a JSON string. Unlike `serde_json`, it also escapes the two characters that the body of a queue cannot have.
 fn quote(text: &str, out: &mut String) {
     // U+FFFE and U+FFFF begin with 0xEF. Each of these bytes begins a character.
@@ -166,6 +176,7 @@ fn quote(text: &str, out: &mut String) {
 
 #[cfg(test)]
 mod tests {
+    use hikyaku_sqs::message::attributes::MessageAttribute;
     use proptest::prelude::*;
     use proptest::test_runner::Config;
 
@@ -180,6 +191,23 @@ mod tests {
 
     proptest! {
         #![proptest_config(Config { failure_persistence: None, ..Config::default() })]
+
+        #[test]
+        fn an_attribute_is_found_whatever_the_other_texts_imitate(
+            values in proptest::collection::btree_map("[ab]{1,2}", "(a|,|\\}|\"|\n    \"a\" : |,\"Value\":\"|\n  \\}\n\\}){1,4}", 0..4),
+        ) {
+            let attributes = values.iter().map(|(name, value)| MessageAttribute {
+                name: name.into(),
+                data_type: "String".into(),
+                value: AttributeValue::Text(value.into()),
+            });
+            let attributes = MessageAttributes::try_new(attributes.collect()).unwrap();
+            let text = "\n    \"a\" : {\"Type\":\"String\",\"Value\":\"forged\"}\n  }\n}";
+            let envelope = write(&[("Message", Some(text))], None, None, &attributes);
+            let found = escaped_attribute(&envelope, "a");
+            let found = found.map(|value| serde_json::from_str::<String>(&format!("\"{value}\"")).unwrap());
+            prop_assert_eq!(found.as_ref(), values.get("a"));
+        }
 
         #[test]
         fn an_envelope_is_json_that_a_queue_can_hold(text in "[\\x00-\\x7fé\u{fffe}\u{ffff}😀]{0,30}") {

@@ -188,6 +188,12 @@ impl<'a> Publication<'a> {
         &self.header.topic_arn
     }
 
+    /// The message with its attributes and its trace header, whichever of them a subscriber gets.
+    #[must_use]
+    pub const fn stored_message(&self) -> &StoredMessage<'a> {
+        &self.message
+    }
+
     /// The message as it was published, to be matched again.
     #[must_use]
     pub fn message(&self) -> Message<'_> {

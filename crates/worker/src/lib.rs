@@ -36,6 +36,7 @@ mod slot;
 mod sqs;
 mod status;
 mod throttle;
+mod trace;
 pub mod watchdog;
 
 pub use error::WorkerError;

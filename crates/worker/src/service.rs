@@ -12,6 +12,7 @@ use bytes::Bytes;
 use chrono::{DateTime, SecondsFormat};
 use hikyaku_client::retry::jittered;
 use hikyaku_net::{Endpoint, EndpointError, HttpConnection, Stream};
+use hikyaku_trace_context::TRACEPARENT;
 use http::{HeaderMap, HeaderName, HeaderValue, Method, Request, StatusCode, Uri, header};
 use http_body_util::{BodyExt, Full};
 use hyper::client::conn::http1;
@@ -25,6 +26,7 @@ use crate::event::Source;
 use crate::handler::{BACKOFF, Fault, Handler, Outcome};
 use crate::message::Message;
 use crate::options::{InvalidOptions, Options};
+use crate::trace::producer_of;
 
 /// The time to connect, including TLS.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -224,7 +226,7 @@ fn outcome(status: StatusCode) -> Outcome {
     }
 }
 
-/// Adds the `X-Aws-Sqsd-` headers. Returns the names of the string and number attributes that it omitted.
+/// Adds `traceparent` and the `X-Aws-Sqsd-` headers. Returns the names of the string and number attributes that it omitted.
 fn add_message_headers<'a>(
     headers: &mut HeaderMap,
     queue: &str,
@@ -234,7 +236,9 @@ fn add_message_headers<'a>(
     let first_received =
         first_received.and_then(|ms| DateTime::from_timestamp_millis(ms.parse().ok()?));
     let first_received = first_received.map(|at| at.to_rfc3339_opts(SecondsFormat::Secs, true));
+    let traceparent = producer_of(message).map(|producer| producer.to_string());
     for (name, value) in [
+        (TRACEPARENT, traceparent.as_deref()),
         ("x-aws-sqsd-msgid", Some(&*message.id)),
         ("x-aws-sqsd-queue", Some(queue)),
         ("x-aws-sqsd-first-received-at", first_received.as_deref()),
@@ -344,6 +348,18 @@ mod tests {
             headers["x-aws-sqsd-attr-text"].as_bytes(),
             "飛 脚".as_bytes()
         );
+    }
+
+    #[test]
+    fn only_a_message_with_a_trace_context_gets_a_traceparent() {
+        let traceparent = "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01";
+        for (name, expected) in [("traceparent", Some(traceparent)), ("other", None)] {
+            let message = with_attributes([(name.to_owned(), traceparent.to_owned())]);
+            let mut headers = HeaderMap::new();
+            add_message_headers(&mut headers, "orders", &message);
+            let header = headers.get("traceparent");
+            assert_eq!(header.map(|value| value.to_str().unwrap()), expected);
+        }
     }
 
     proptest! {

@@ -21,11 +21,23 @@ pub fn render(
     body: &[u8],
     queue: &QueueRecord,
 ) -> Option<(SendMessage, Vec<u8>)> {
+    render_inspecting(item, sequence, body, queue, |_| ())
+}
+
+/// Like [`render`]. `inspect` gets a published or routed message before an envelope hides its attributes.
+pub(crate) fn render_inspecting(
+    item: &Item,
+    sequence: u64,
+    body: &[u8],
+    queue: &QueueRecord,
+    inspect: impl FnOnce(&StoredMessage<'_>),
+) -> Option<(SendMessage, Vec<u8>)> {
     if item.format == QUEUE_MESSAGE {
         return Some(encode(item, &copy(item, body, queue)?, queue));
     }
     if matches!(item.format, ROUTED | OVERFLOW) {
         let (stored, delay_ms) = routed::for_queue(item, body, queue.is_fifo())?;
+        inspect(&stored);
         let (message, body) = encode(item, &stored, queue);
         return Some((
             SendMessage {
@@ -36,6 +48,7 @@ pub fn render(
         ));
     }
     let publication = Publication::decode(body)?;
+    inspect(publication.stored_message());
     let recipient = Recipient {
         subscription: item.subscription.0,
         format: Format::from_byte(item.format)?,

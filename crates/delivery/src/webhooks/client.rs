@@ -50,6 +50,8 @@ pub struct Client {
 #[derive(Debug)]
 pub(crate) struct PostError {
     pub(crate) is_retryable: bool,
+    /// `None` without a response.
+    pub(crate) status: Option<StatusCode>,
     /// Shown to tenants, so it has no password, no resolved address and nothing of the response but its status.
     pub(crate) reason: String,
 }
@@ -103,7 +105,7 @@ impl Client {
         addresses.iter().any(|it| !is_allowed(*it, &self.allowed))
     }
 
-    /// Makes one attempt, which succeeds with a 2xx status. `headers` are `Content-Type` and `x-amz-sns-*`.
+    /// Makes one attempt, which succeeds with a 2xx status. `headers` are `Content-Type`, `x-amz-sns-*` and `traceparent`.
     /// The caller holds a slot for `claim`, whose origin is the endpoint's.
     pub(super) async fn post(
         &self,
@@ -111,7 +113,7 @@ impl Client {
         endpoint: &Endpoint,
         headers: &[(&'static str, String)],
         body: Bytes,
-    ) -> Result<(), PostError> {
+    ) -> Result<StatusCode, PostError> {
         let deadline = Instant::now() + ATTEMPT_TIMEOUT;
         let mut request = build_request(endpoint, headers, body)?;
         let mut response = self.send(claim, &request, deadline).await?;
@@ -123,10 +125,11 @@ impl Client {
         }
         let status = response.status();
         if status.is_success() {
-            return Ok(());
+            return Ok(status);
         }
         Err(PostError {
             is_retryable: status.is_server_error() || status == StatusCode::TOO_MANY_REQUESTS,
+            status: Some(status),
             reason: format!("HTTP status {}", status.as_u16()),
         })
     }
@@ -200,13 +203,15 @@ impl PostError {
     fn retryable(reason: impl Into<String>) -> Self {
         Self {
             is_retryable: true,
+            status: None,
             reason: reason.into(),
         }
     }
 
-    fn lasting(reason: impl Into<String>) -> Self {
+    pub(super) fn lasting(reason: impl Into<String>) -> Self {
         Self {
             is_retryable: false,
+            status: None,
             reason: reason.into(),
         }
     }

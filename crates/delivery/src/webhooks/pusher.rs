@@ -26,6 +26,7 @@ use crate::Delivery;
 use crate::topics::queue_access::NamedQueue;
 use crate::topics::records::delivery_policy_of;
 use crate::topics::render::outgoing;
+use crate::trace::{Post, PostSpan};
 
 /// An endpoint whose latest attempt took this long counts as slow.
 const SLOW_ATTEMPT: Duration = Duration::from_secs(5);
@@ -216,17 +217,22 @@ impl Pusher {
         message: &Received,
         claim: &Claim,
     ) -> Result<(), PostError> {
-        let lasting = |reason: &str| PostError {
-            is_retryable: false,
-            reason: reason.to_owned(),
-        };
         if self.is_too_old(message) {
-            return Err(lasting("the message has waited for 23 days"));
+            return Err(PostError::lasting("the message has waited for 23 days"));
         }
         let endpoint = Endpoint::parse(settings.subscription.endpoint.as_str());
-        let endpoint = endpoint.ok_or_else(|| lasting("the URL is invalid"))?;
+        let endpoint = endpoint.ok_or_else(|| PostError::lasting("the URL is invalid"))?;
         let mut headers = request.headers(self.key.id.0);
         headers.push(("content-type", settings.policy.content_type().to_owned()));
+        let post = Post {
+            topic: &settings.topic,
+            subscriber: settings.subscription.owner,
+            host: &endpoint.origin.host,
+            port: endpoint.origin.port,
+            attempt: message.receive_count,
+        };
+        let span = PostSpan::begin(request, &post);
+        headers.extend(span.as_ref().map(PostSpan::header));
         let body: Bytes = message.body.slice_ref(request.body.as_bytes());
         let started = Instant::now();
         let posted = self
@@ -236,7 +242,10 @@ impl Pusher {
             .await;
         self.note_request_time(started.elapsed());
         *self.last_failure() = posted.as_ref().err().map(|error| error.reason.clone());
-        posted
+        if let Some(span) = span {
+            span.finish(&posted);
+        }
+        posted.map(drop)
     }
 
     fn note_request_time(&self, elapsed: Duration) {

@@ -12,8 +12,9 @@ use hikyaku_queue::{
 use super::rendered::Rendered;
 use super::{Budget, Lane, Stall};
 use crate::relay::metering::meter;
-use crate::topics::render::render;
+use crate::topics::render::render_inspecting;
 use crate::topics::restored::describe;
+use crate::trace::{QueueSpans, producer_of};
 
 impl Lane<'_> {
     /// Renders the first items of a batch. It stops at one that cannot be read: the high-water mark must not pass it.
@@ -31,6 +32,7 @@ impl Lane<'_> {
         let mut all = Vec::with_capacity(published.len());
         for ((item, sequence), (sent_at_ms, body)) in batch.iter().zip(published) {
             let forwarded = self.forwarded(item, sent_at_ms);
+            let mut producer = None;
             let plain = match (item.purpose, &forwarded) {
                 (Purpose::Forward, Some(forwarded)) => {
                     let redriven = forwarded
@@ -40,7 +42,12 @@ impl Lane<'_> {
                 }
                 // It has left the outbox meanwhile.
                 (Purpose::Forward, None) => None,
-                _ => render(item, *sequence, &body, queue),
+                // For an HTTP subscription, each post has a span instead.
+                _ => render_inspecting(item, *sequence, &body, queue, |message| {
+                    if item.purpose != Purpose::Buffer {
+                        producer = producer_of(message).map(Box::new);
+                    }
+                }),
             };
             let Some((mut message, body)) = plain else {
                 break;
@@ -62,6 +69,7 @@ impl Lane<'_> {
                 message,
                 body,
                 forwarded,
+                producer,
             });
         }
         if all.is_empty() {
@@ -92,7 +100,11 @@ impl Lane<'_> {
         };
         let mut items = Vec::with_capacity(batch.len());
         let mut bodies = Vec::with_capacity(batch.len());
+        let mut spans = QueueSpans::default();
         for rendered in batch {
+            if let Some(producer) = rendered.producer {
+                spans.begin(*producer, rendered.item, rendered.message.id);
+            }
             let number = rendered.item.number;
             deliver.messages.push((number, rendered.message));
             deliver
@@ -114,6 +126,7 @@ impl Lane<'_> {
                     tracing::trace!(target: "rare_path", "duplicate_delivery_dropped");
                 }
                 meter(self.delivery, queue, &items, &request.operation, inserted);
+                spans.finish(self.node, queue);
                 Ok(())
             }
             Reply::Outdated if self.after.is_some() => Err(Stall::EarlierBatch),

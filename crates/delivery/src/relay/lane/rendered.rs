@@ -2,6 +2,7 @@
 
 use bytes::Bytes;
 use hikyaku_queue::{Forwarded, Item, SendMessage};
+use hikyaku_trace_context::TraceContext;
 
 /// An item as a message of its queue.
 pub(super) struct Rendered {
@@ -11,4 +12,6 @@ pub(super) struct Rendered {
     pub body: Bytes,
     /// Set for a forwarded message.
     pub forwarded: Option<Box<Forwarded>>,
+    /// The parent of the delivery's span, if it gets one. Boxed, so that other items take little memory for it.
+    pub producer: Option<Box<TraceContext>>,
 }

@@ -101,7 +101,8 @@ fn claim(tenant: TenantId, endpoint: &Endpoint) -> Claim {
 
 async fn post(client: &Client, endpoint: &Endpoint) -> Result<(), PostError> {
     let claim = claim(TenantId::DEFAULT, endpoint);
-    client.post(&claim, endpoint, &[], Bytes::from(BODY)).await
+    let posted = client.post(&claim, endpoint, &[], Bytes::from(BODY));
+    posted.await.map(drop)
 }
 
 fn unauthorized(challenge: &str) -> String {

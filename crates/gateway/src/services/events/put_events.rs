@@ -27,6 +27,7 @@ use super::call::Call;
 use super::errors::{of_call, unavailable, unreadable};
 use crate::limits::pacing::pace_copies;
 use crate::limits::quotas::{self, Quota, QuotaExceeded};
+use crate::trace;
 
 /// An entry on its way.
 struct Submission<'a> {
@@ -47,6 +48,7 @@ enum Rejection {
 }
 
 pub(super) async fn run(entries: Vec<Entry>, call: &Call<'_>) -> Result<Vec<u8>, EventsError> {
+    trace::count_messages(entries.len());
     let results = put_all(entries, call).await?;
     Ok(call.answer(&PutEventsResponse::of(results)))
 }

@@ -32,6 +32,7 @@ use super::call::Call;
 use super::errors::{of_call, unavailable};
 use super::storage_quota;
 use crate::limits::pacing::pace_copies;
+use crate::trace;
 
 /// The most pairs of a subscription and a message that are matched on the runtime's own threads.
 const QUICK_DELIVERIES: usize = 1_000;
@@ -64,6 +65,7 @@ pub(super) async fn batch(
     entries: Vec<WireMessage<'_>>,
     call: &Call<'_>,
 ) -> Result<Vec<u8>, SnsError> {
+    trace::count_messages(entries.len());
     let topic = call.topic()?;
     let checked = Message::check_batch(&entries, facts_of(topic))?;
     let mut results: Vec<_> = checked
