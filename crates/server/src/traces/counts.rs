@@ -1,13 +1,18 @@
 //! Counts the spans that wait for the collector, and those that are dropped.
+//!
+//! Clients decide which of their requests and messages are traced. So that one cannot crowd out the others, a tenant may
+//! have only as many spans waiting as there is free room. Spans without a tenant count as those of one more tenant.
 
+use hikyaku_cluster::trace::TENANT;
 use hikyaku_prometheus::write_metrics;
 use hikyaku_tasks::Mutex;
 use opentelemetry::Context;
 use opentelemetry_sdk::Resource;
 use opentelemetry_sdk::error::OTelSdkResult;
 use opentelemetry_sdk::trace::{Span, SpanData, SpanExporter, SpanProcessor};
+use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, Instant};
 
 /// The shortest time between two warnings.
@@ -17,19 +22,57 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 #[derive(Debug)]
 pub(super) struct Counts {
     most_waiting: usize,
-    waiting: AtomicUsize,
+    waiting: Mutex<Waiting>,
     dropped: AtomicU64,
     warned_at: Mutex<Option<Instant>>,
+}
+
+#[derive(Debug, Default)]
+struct Waiting {
+    total: usize,
+    /// Has no zeros.
+    by_tenant: BTreeMap<Account, usize>,
+}
+
+/// The number of a tenant's account; `None` for spans without a tenant.
+type Account = Option<u64>;
+
+fn account_of(span: &SpanData) -> Account {
+    let mut attributes = span.attributes.iter();
+    let tenant = attributes.find(|attribute| attribute.key.as_str() == TENANT)?;
+    tenant.value.as_str().parse().ok()
 }
 
 impl Counts {
     pub(super) fn new(most_waiting: usize) -> Self {
         Self {
             most_waiting,
-            waiting: AtomicUsize::new(0),
+            waiting: Mutex::default(),
             dropped: AtomicU64::new(0),
             warned_at: Mutex::new(None),
         }
+    }
+
+    /// Counts a span as waiting, if there is room for it.
+    fn admit(&self, account: Account) -> bool {
+        let mut waiting = self.waiting.lock();
+        let own = waiting.by_tenant.get(&account).copied().unwrap_or(0);
+        if own >= self.most_waiting - waiting.total {
+            return false;
+        }
+        waiting.by_tenant.insert(account, own + 1);
+        waiting.total += 1;
+        true
+    }
+
+    fn release(&self, accounts: &[Account]) {
+        let mut waiting = self.waiting.lock();
+        waiting.total -= accounts.len();
+        for account in accounts {
+            let own = waiting.by_tenant.get_mut(account);
+            *own.expect("an exported span was admitted") -= 1;
+        }
+        waiting.by_tenant.retain(|_, own| *own > 0);
     }
 
     fn drop_spans(&self, count: usize, reason: &dyn std::fmt::Display) {
@@ -69,12 +112,11 @@ impl<Q: SpanProcessor> SpanProcessor for CountingQueue<Q> {
     }
 
     fn on_end(&self, span: SpanData) {
-        let waiting = self.counts.waiting.fetch_add(1, Ordering::Relaxed);
-        if waiting < self.counts.most_waiting {
+        if self.counts.admit(account_of(&span)) {
             self.queue.on_end(span);
         } else {
-            self.counts.waiting.fetch_sub(1, Ordering::Relaxed);
-            self.counts.drop_spans(1, &"the export queue is full");
+            self.counts
+                .drop_spans(1, &"a tenant's share of the export queue is full");
         }
     }
 
@@ -106,11 +148,11 @@ impl<E> CountingExporter<E> {
 
 impl<E: SpanExporter> SpanExporter for CountingExporter<E> {
     async fn export(&self, spans: Vec<SpanData>) -> OTelSdkResult {
-        let count = spans.len();
+        let accounts: Vec<_> = spans.iter().map(account_of).collect();
         let exported = self.exporter.export(spans).await;
-        self.counts.waiting.fetch_sub(count, Ordering::Relaxed);
+        self.counts.release(&accounts);
         if let Err(error) = &exported {
-            self.counts.drop_spans(count, error);
+            self.counts.drop_spans(accounts.len(), error);
         }
         exported
     }
@@ -127,7 +169,8 @@ impl<E: SpanExporter> SpanExporter for CountingExporter<E> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use opentelemetry::trace::{Tracer, TracerProvider};
+    use opentelemetry::KeyValue;
+    use opentelemetry::trace::{Span as _, Tracer, TracerProvider};
     use opentelemetry_sdk::error::OTelSdkError;
     use opentelemetry_sdk::trace::{BatchConfigBuilder, BatchSpanProcessor, SdkTracerProvider};
 
@@ -141,18 +184,26 @@ mod tests {
         }
     }
 
-    #[test]
-    fn spans_that_are_refused_or_find_no_room_are_counted() {
-        const ROOM: usize = 4;
-        let counts = Arc::new(Counts::new(ROOM));
+    /// The room for one tenant: half of the queue.
+    const ROOM: usize = 4;
+
+    /// A provider that exports only when it is flushed.
+    fn provider() -> (SdkTracerProvider, Arc<Counts>) {
+        let counts = Arc::new(Counts::new(2 * ROOM));
         let exporter = CountingExporter::new(Refusing, Arc::clone(&counts));
         let seldom = BatchConfigBuilder::default()
-            .with_max_export_batch_size(2 * ROOM)
+            .with_max_export_batch_size(4 * ROOM)
             .with_scheduled_delay(Duration::from_secs(3_600));
         let queue = BatchSpanProcessor::new(exporter, seldom.build());
         let provider = SdkTracerProvider::builder()
             .with_span_processor(CountingQueue::new(queue, Arc::clone(&counts)))
             .build();
+        (provider, counts)
+    }
+
+    #[test]
+    fn spans_that_are_refused_or_find_no_room_are_counted() {
+        let (provider, counts) = provider();
         let tracer = provider.tracer("test");
         let dropped = || counts.dropped.load(Ordering::Relaxed);
         for _ in 0..ROOM + 3 {
@@ -161,7 +212,23 @@ mod tests {
         assert_eq!(dropped(), 3);
         provider.force_flush().unwrap_err();
         assert_eq!(dropped(), ROOM as u64 + 3);
+        assert!(counts.waiting.lock().by_tenant.is_empty());
         drop(tracer.start("there is room again"));
         assert_eq!(dropped(), ROOM as u64 + 3);
+    }
+
+    #[test]
+    fn a_tenant_with_many_spans_leaves_room_for_the_others() {
+        let (provider, counts) = provider();
+        let tracer = provider.tracer("test");
+        for tenant in ["000000000001", "000000000002", "000000000003"] {
+            for _ in 0..10 * ROOM {
+                tracer
+                    .start("span")
+                    .set_attribute(KeyValue::new(TENANT, tenant));
+            }
+        }
+        let shares = BTreeMap::from([(Some(1), ROOM), (Some(2), ROOM / 2), (Some(3), ROOM / 4)]);
+        assert_eq!(counts.waiting.lock().by_tenant, shares);
     }
 }

@@ -1,12 +1,13 @@
 //! The exporter of spans: a queue in memory, and a thread that sends what is in it every second.
 //!
-//! A request never waits for it. Spans that find the queue full are dropped, and so are those that a collector does not
+//! A request never waits for it. Spans that find no room in the queue are dropped, and so are those that a collector does not
 //! take.
 
 use super::counts::{CountingExporter, CountingQueue, Counts};
 use crate::config::Config;
 use crate::error::RunError;
 use crate::listeners::clients::ClientListener;
+use hikyaku_cluster::trace;
 use hikyaku_net::GrpcConnector;
 use hikyaku_net::tls::system_roots;
 use hikyaku_tasks::blocking;
@@ -16,6 +17,7 @@ use opentelemetry_otlp::{
     OTEL_EXPORTER_OTLP_TRACES_TIMEOUT, SpanExporter, WithTonicConfig,
 };
 use opentelemetry_sdk::Resource;
+use opentelemetry_sdk::resource::{EnvResourceDetector, ResourceDetector};
 use opentelemetry_sdk::trace::{
     BatchConfigBuilder, BatchSpanProcessor, Sampler, SdkTracerProvider,
 };
@@ -25,10 +27,14 @@ use std::sync::Arc;
 use std::time::Duration;
 use tonic::transport::{ClientTlsConfig, Endpoint};
 
-/// The most spans that wait for the collector, with those that are on their way: about two megabytes.
-const QUEUE_SPANS: usize = 2_048;
+/// The most spans that wait for the collector, with those that are on their way: about four megabytes. One tenant
+/// gets at most half.
+const QUEUE_SPANS: usize = 4_096;
 
-/// How often spans are sent. A quarter of the queue is sent at once.
+/// The most spans in one request to the collector. So many are sent without waiting for the interval.
+const BATCH_SPANS: usize = 512;
+
+/// How often spans are sent.
 const SEND_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long a node that stops sends the spans that are left.
@@ -52,7 +58,7 @@ impl Exporter {
         let counts = Arc::new(Counts::new(QUEUE_SPANS));
         let batches = BatchConfigBuilder::default()
             .with_max_queue_size(QUEUE_SPANS)
-            .with_max_export_batch_size(QUEUE_SPANS / 4)
+            .with_max_export_batch_size(BATCH_SPANS)
             .with_scheduled_delay(SEND_INTERVAL);
         let exporter = CountingExporter::new(exporter, Arc::clone(&counts));
         let queue = BatchSpanProcessor::new(exporter, batches.build());
@@ -60,8 +66,12 @@ impl Exporter {
             KeyValue::new("service.instance.id", format!("{node:016x}")),
             KeyValue::new("service.version", config.release.clone()),
         ];
+        let name = service_name(
+            env::var("OTEL_SERVICE_NAME").ok(),
+            &EnvResourceDetector::new().detect(),
+        );
         let resource = Resource::builder()
-            .with_service_name("hikyaku")
+            .with_service_name(name)
             .with_attributes(attributes);
         let provider = SdkTracerProvider::builder()
             .with_span_processor(CountingQueue::new(queue, Arc::clone(&counts)))
@@ -70,6 +80,7 @@ impl Exporter {
             .with_resource(resource.build())
             .build();
         global::set_tracer_provider(provider.clone());
+        trace::enable();
         clients
             .gateway
             .add_metrics(Arc::new(move |page| counts.write(page)));
@@ -85,6 +96,17 @@ impl Exporter {
             }
         }
     }
+}
+
+/// `variable` is `OTEL_SERVICE_NAME`, which overrides `attributes`, those of `OTEL_RESOURCE_ATTRIBUTES`.
+fn service_name(variable: Option<String>, attributes: &Resource) -> String {
+    let attribute = attributes.get(&"service.name".into());
+    let mut names = variable
+        .into_iter()
+        .chain(attribute.map(|name| name.to_string()));
+    names
+        .find(|name| !name.is_empty())
+        .unwrap_or_else(|| "hikyaku".to_owned())
 }
 
 /// Without CA certificates the exporter trusts no collector, so its spans are dropped and counted.
@@ -110,4 +132,24 @@ fn span_exporter(url: &str) -> Result<SpanExporter, Box<dyn Error>> {
     let channel = endpoint.connect_with_connector_lazy(GrpcConnector(timeout));
     let exporter = SpanExporter::builder().with_tonic().with_channel(channel);
     Ok(exporter.build()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::{Resource, service_name};
+
+    #[test]
+    fn the_environment_names_the_service() {
+        let none = Resource::builder_empty().build();
+        let named = Resource::builder_empty()
+            .with_service_name("attribute")
+            .build();
+        assert_eq!(
+            service_name(Some("variable".to_owned()), &named),
+            "variable"
+        );
+        assert_eq!(service_name(Some(String::new()), &named), "attribute");
+        assert_eq!(service_name(None, &named), "attribute");
+        assert_eq!(service_name(None, &none), "hikyaku");
+    }
 }
