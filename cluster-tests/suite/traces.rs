@@ -1,4 +1,6 @@
-//! Traces of requests, as a collector gets them.
+//! Traces of requests and deliveries, as a collector gets them.
+
+mod deliveries;
 
 use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, SocketAddr};
@@ -39,6 +41,13 @@ impl Exported {
     fn attribute(&self, name: &str) -> Option<String> {
         text(&self.span.attributes, name)
     }
+
+    #[track_caller]
+    fn assert_attributes(&self, expected: &[(&str, &str)]) {
+        for (name, value) in expected {
+            assert_eq!(self.attribute(name).as_deref(), Some(*value), "{name}");
+        }
+    }
 }
 
 /// The value of an attribute as text.
@@ -47,6 +56,7 @@ fn text(attributes: &[KeyValue], name: &str) -> Option<String> {
     match attribute.value.as_ref()?.value.as_ref()? {
         Value::StringValue(text) => Some(text.clone()),
         Value::IntValue(number) => Some(number.to_string()),
+        Value::BoolValue(flag) => Some(flag.to_string()),
         _ => None,
     }
 }
@@ -135,15 +145,13 @@ async fn a_request_is_one_trace_from_its_client_to_the_leader() -> anyhow::Resul
     let attempt = attempt.await?;
     let answer = collector.child_of(&attempt.span.span_id, "answer as leader");
     let answer = answer.await?;
-    for (name, value) in [
+    request.assert_attributes(&[
         ("messaging.system", "aws_sqs"),
         ("messaging.destination.name", "orders"),
         ("messaging.operation.name", "SendMessage"),
         ("http.response.status_code", "200"),
         ("hikyaku.tenant", "000000000000"),
-    ] {
-        assert_eq!(request.attribute(name).as_deref(), Some(value), "{name}");
-    }
+    ]);
     let node = text(&answer.resource, "service.instance.id").context("a process has an id")?;
     assert_eq!(attempt.attribute("hikyaku.node"), Some(node));
     assert_eq!(request.resource, attempt.resource);

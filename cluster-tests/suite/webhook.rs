@@ -37,11 +37,20 @@ impl Webhook {
 
     /// Responds to the next request with this status, and returns its JSON.
     pub async fn respond(&self, status: u16) -> anyhow::Result<Value> {
+        Ok(self.respond_traced(status).await?.0)
+    }
+
+    /// Also returns the request's header `traceparent`.
+    pub async fn respond_traced(&self, status: u16) -> anyhow::Result<(Value, Option<String>)> {
+        let mut traceparent = None;
         let mut stream = BufReader::new(timeout(DEADLINE, self.listener.accept()).await??.0);
         let (mut line, mut length) = (String::new(), 0);
         while stream.read_line(&mut line).await? > 2 {
             if let Some(value) = line.to_lowercase().strip_prefix("content-length:") {
                 length = value.trim().parse()?;
+            }
+            if let Some(value) = line.strip_prefix("traceparent:") {
+                traceparent = Some(value.trim().to_owned());
             }
             line.clear();
         }
@@ -50,6 +59,6 @@ impl Webhook {
         let response =
             format!("HTTP/1.1 {status} X\r\ncontent-length: 0\r\nconnection: close\r\n\r\n");
         stream.write_all(response.as_bytes()).await?;
-        Ok(serde_json::from_slice(&body)?)
+        Ok((serde_json::from_slice(&body)?, traceparent))
     }
 }
