@@ -207,13 +207,15 @@ pub fn of_old_nodes(cluster: &Membership) -> Verdict {
             }
         })
     });
-    // An isolated node sees only itself.
+    // An isolated node sees only itself. Without an old node there is nothing to wait for, and the upgrade may be a repair.
     let best = if cluster.survey.current {
         Verdict::Spare
     } else {
         Verdict::Useless
     };
-    verdicts.fold(best, Ord::max)
+    verdicts
+        .max()
+        .map_or(Verdict::Spare, |worst| worst.max(best))
 }
 
 fn waits(node: &wire::Node) -> bool {

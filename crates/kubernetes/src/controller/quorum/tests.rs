@@ -269,3 +269,15 @@ async fn an_isolated_first_node_does_not_let_an_upgrade_pass() {
     assert!(start.elapsed() >= RETRY_LIMIT);
     assert!(progress.contains("no quorum"), "{progress}");
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn the_repair_of_nodes_that_wait_for_a_quorum_is_not_delayed() {
+    let mut survivor = three().survey;
+    survivor.current = false;
+    survivor.nodes[0].release = "0.16.0 (0000000)".to_owned();
+    survivor.nodes[1].answers = false;
+    survivor.nodes[2].answers = false;
+    let start = Instant::now();
+    check_upgrade(&admin(vec![survivor]), |_| {}).await.unwrap();
+    assert_eq!(start.elapsed(), Duration::ZERO);
+}
