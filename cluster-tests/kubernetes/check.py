@@ -59,6 +59,7 @@ REFUSED = {
     "admin.ingress.enabled=true,admin.ingress.host=a": "networkPolicy.admin",
     "admin.ingress.enabled=true,admin.ingress.host=a,admin.service.enabled=false": "admin.service.enabled",
     "tls.clients.enabled=yes": "enabled",
+    "tls.clients.issuerRef.name=company": "needs tls.certManager.enabled",
     "fullnameOverride=Queues": "fullnameOverride",
     "traces.endpoint=collector:4317": "endpoint",
     "backup.enabled=true,backup.volumeClaim=b": "queues-sealing-key -o 'jsonpath={.data.sealing\\.key}' | base64 -d",
@@ -170,14 +171,16 @@ class Check:
 
     def hooks(self) -> str:
         """A check runs only if it has something to protect, and if the image has its command."""
-        own = "tls.peersSecret=peers"
+        old = "nodes.checkUpgrade=true"
+        own = f"{old},tls.peersSecret=peers"
         for values, wanted in {
             own: {"upgrade", "peers"},
             f"{own},image.tag=0.15.0": set(),
             f"{own},rbac.create=false": {"upgrade"},
-            "image.tag=0.100.0": {"upgrade"},
-            "nodes.replicas=1": set(),
-            "nodes.updateStrategy=OnDelete": set(),
+            f"{old},image.tag=0.100.0": {"upgrade"},
+            f"{old},nodes.replicas=1": set(),
+            f"{old},nodes.updateStrategy=OnDelete": set(),
+            "nodes.replicas=3": set(),
             "nodes.checkUpgrade=false": set(),
         }.items():
             rendered = self.passing("helm4", "template", "queues", CHART, "--set", values)

@@ -190,6 +190,59 @@ def check_exposure() -> None:
     assert "metrics.on_client_port = false" in find(objects, "ConfigMap", "queues")["data"]["hikyaku.toml"]
 
 
+def check_own_configuration() -> None:
+    """Nodes and routers read their configuration from their own pod, which a later release does not change."""
+    for major in (3, 4):
+        objects = render("queues", CHART, values={"config": {"log.level": "debug"}}, major=major)
+        shared = find(objects, "ConfigMap", "queues")["data"]["hikyaku.toml"]
+        assert 'log.level = "debug"' in shared
+        for kind, name in (("StatefulSet", "queues"), ("Deployment", "queues-router")):
+            pod = find(objects, kind, name)["spec"]["template"]
+            assert pod["metadata"]["annotations"]["hikyaku/config"] == shared.strip()
+            assert "metadata.annotations['hikyaku/config']" in fields(pod["spec"]["volumes"], "fieldPath")
+            assert not list(fields(pod, "configMap"))
+
+
+def check_server_side_apply() -> None:
+    """Lists that are applied as a whole spell out their defaults, or Argo CD reports a difference."""
+    objects = render("queues", CHART, *EVERYTHING)
+    nodes = find(objects, "StatefulSet", "queues")["spec"]
+    (claim,) = nodes["volumeClaimTemplates"]
+    assert (claim["apiVersion"], claim["kind"]) == ("v1", "PersistentVolumeClaim")
+    assert all("apiVersion" in field for field in fields(nodes["template"]["spec"]["volumes"], "fieldRef"))
+    for endpoint in find(objects, "PodMonitor", "queues")["spec"]["podMetricsEndpoints"]:
+        assert all("action" in rule for rule in endpoint["relabelings"]), endpoint
+    route = find(objects, "HTTPRoute", "queues")["spec"]
+    (rule,) = route["rules"]
+    assert rule["matches"]
+    assert rule["backendRefs"][0].keys() >= {"group", "kind", "weight"}
+    assert route["parentRefs"][0].keys() >= {"group", "kind"}
+
+
+def check_issuers() -> None:
+    """Each port can have its own issuer, and the release's CA keeps its key."""
+    own = {"kind": "Issuer", "name": "queues"}
+    company = {"kind": "ClusterIssuer", "name": "company"}
+    for values, issuers in (
+        ({}, [own, own]),
+        ({"certManager": {"issuerRef": company}}, [company, company]),
+        ({"clients": {"issuerRef": company}}, [own, company]),
+    ):
+        objects = render("queues", CHART, CERT_MANAGER, values={"tls": values})
+        certificates = [find(objects, "Certificate", f"queues-{port}-tls") for port in ("peers", "clients")]
+        assert list(fields(certificates, "issuerRef")) == issuers, values
+    authority = find(render("queues", CHART, CERT_MANAGER), "Certificate", "queues-authority")
+    assert authority["spec"]["privateKey"]["rotationPolicy"] == "Never"
+
+
+def check_keda() -> None:
+    """The manual's production values let KEDA reach the client port."""
+    policy = find(render("queues", CHART, values=example("zoneFromHost")), "NetworkPolicy", "queues")
+    clients = policy["spec"]["ingress"][0]
+    assert clients["ports"] == [{"port": 9324}]
+    assert "keda" in fields(clients["from"], "kubernetes.io/metadata.name")
+
+
 def check_endpoints() -> None:
     """The manual's applications send no service's requests to AWS."""
     pattern = re.compile(r"name: AWS_ENDPOINT_URL_(\w+)")
@@ -237,5 +290,9 @@ if __name__ == "__main__":
     check_isolation()
     check_sidecars()
     check_exposure()
+    check_own_configuration()
+    check_server_side_apply()
+    check_issuers()
+    check_keda()
     check_endpoints()
     print("subcharts, unusual names, OpenShift and the manual's values render")

@@ -77,8 +77,9 @@ nodes:
   updateStrategy: RollingUpdate
   updatePartition: 0
   minReadySeconds: 10
-  # Before an upgrade, run a hook that waits until nodes of older releases can stop without costing a quorum. Turn it off for a new installation with Argo CD.
-  checkUpgrade: true
+  # Before an upgrade, run a hook that waits until nodes before 0.16.0 can stop without costing a quorum. If null, it runs when Helm finds such nodes;
+  # true also runs it where the chart cannot look for them, as with Argo CD.
+  checkUpgrade: null
   # Startup probe timeout: how long a node may take to load its volume before it is restarted.
   startupSeconds: 1800
   nodeSelector: {}
@@ -192,9 +193,11 @@ tls:
     secret: ""
     # DNS names for the certificate, in addition to those of the Service.
     extraNames: []
+    # With cert-manager: a separate issuer for this certificate, such as {name: ISSUER, kind: ClusterIssuer}. That of the peer certificate if empty.
+    issuerRef: {}
   certManager:
     enabled: false
-    # Issuer, such as {name: ISSUER, kind: ClusterIssuer}. If empty, a CA is created for the release.
+    # Issuer of the peer certificate, such as {name: ISSUER, kind: ClusterIssuer}. If empty, a CA is created for the release.
     issuerRef: {}
 
 # Encryption of messages at rest, with a data key per tenant.

@@ -497,7 +497,22 @@ spec:
         app.kubernetes.io/instance: queues
         app.kubernetes.io/name: hikyaku
       annotations:
-        checksum/config: 61bed54866caf904390a7d343f5634bcf161f2d466d595f83b7d349033b20962
+        hikyaku/config: |-
+          admin.cert_file = "/etc/hikyaku/peers.crt"
+          admin.key_file = "/etc/hikyaku/peers.key"
+          admin.listen = "[::]:9326"
+          admin.metrics_token_file = "/etc/hikyaku/metrics.token"
+          admin.token_file = "/etc/hikyaku/admin.token"
+          auth.sealing_key_file = "/etc/hikyaku/sealing.key"
+          cluster.peers = ["queues-0.queues-nodes.letters.svc:9325","queues-1.queues-nodes.letters.svc:9325","queues-2.queues-nodes.letters.svc:9325"]
+          cluster.tls.ca_file = "/etc/hikyaku/ca.crt"
+          cluster.tls.cert_file = "/etc/hikyaku/peers.crt"
+          cluster.tls.key_file = "/etc/hikyaku/peers.key"
+          cluster.tls.name = "queues.letters.hikyaku"
+          data_dir = "/var/lib/hikyaku"
+          limits.stop_delay_ms = 5000
+          listen = "[::]:9324"
+          log.format = "json"
     spec:
       automountServiceAccountToken: false
       enableServiceLinks: false
@@ -587,7 +602,9 @@ spec:
           projected:
             defaultMode: 0440
             sources:
-              - configMap: {name: "queues"}
+              # A ConfigMap would also change the pods that a rollout has not reached yet.
+              - downwardAPI:
+                  items: [{path: hikyaku.toml, fieldRef: {apiVersion: v1, fieldPath: "metadata.annotations['hikyaku/config']"}}]
               - secret:
                   name: "orders-key"
                   items: [{key: AWS_SECRET_ACCESS_KEY, path: access.secret}]
@@ -644,7 +661,23 @@ spec:
         app.kubernetes.io/name: hikyaku
         hikyaku/api-policy: "true"
       annotations:
-        checksum/config: 61bed54866caf904390a7d343f5634bcf161f2d466d595f83b7d349033b20962
+        hikyaku/config: |-
+          admin.cert_file = "/etc/hikyaku/peers.crt"
+          admin.key_file = "/etc/hikyaku/peers.key"
+          admin.listen = "[::]:9326"
+          admin.metrics_token_file = "/etc/hikyaku/metrics.token"
+          admin.token_file = "/etc/hikyaku/admin.token"
+          auth.sealing_key_file = "/etc/hikyaku/sealing.key"
+          cluster.peers = ["queues-0.queues-nodes.letters.svc:9325","queues-1.queues-nodes.letters.svc:9325","queues-2.queues-nodes.letters.svc:9325"]
+          cluster.tls.ca_file = "/etc/hikyaku/ca.crt"
+          cluster.tls.cert_file = "/etc/hikyaku/peers.crt"
+          cluster.tls.key_file = "/etc/hikyaku/peers.key"
+          cluster.tls.name = "queues.letters.hikyaku"
+          data_dir = "/var/lib/hikyaku"
+          limits.stop_delay_ms = 5000
+          listen = "[::]:9324"
+          log.format = "json"
+        hikyaku/waits-for-quorum: "true"
     spec:
       automountServiceAccountToken: true
       enableServiceLinks: false
@@ -756,7 +789,9 @@ spec:
           projected:
             defaultMode: 0440
             sources:
-              - configMap: {name: "queues"}
+              # A ConfigMap would also change the pods that a rollout has not reached yet.
+              - downwardAPI:
+                  items: [{path: hikyaku.toml, fieldRef: {apiVersion: v1, fieldPath: "metadata.annotations['hikyaku/config']"}}]
               - secret:
                   name: "orders-key"
                   items: [{key: AWS_SECRET_ACCESS_KEY, path: access.secret}]
@@ -771,7 +806,10 @@ spec:
                   items: [{key: tls.crt, path: peers.crt}, {key: tls.key, path: peers.key}, {key: ca.crt, path: ca.crt}]
   # This field is immutable, so it has neither a version label nor the common labels and annotations.
   volumeClaimTemplates:
-    - metadata:
+    # Kubernetes adds the version and the kind, and Argo CD's server-side apply reports a difference without them.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         labels:
           app.kubernetes.io/name: hikyaku

@@ -3,3 +3,4 @@ image: {digest: "sha256:0123456789abcdef0123456789abcdef0123456789abcdef01234567
 auth: {accessKeySecret: orders-key, sealingKeySecret: sealing}
 admin: {tokenSecret: operators}
 tls: {peersSecret: peers}
+nodes: {checkUpgrade: true}

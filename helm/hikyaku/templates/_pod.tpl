@@ -132,7 +132,9 @@ volumes:
     projected:
       defaultMode: 0440
       sources:
-        - configMap: {name: {{ include "hikyaku.name" $root | quote }}}
+        # A ConfigMap would also change the pods that a rollout has not reached yet.
+        - downwardAPI:
+            items: [{path: hikyaku.toml, fieldRef: {apiVersion: v1, fieldPath: "metadata.annotations['hikyaku/config']"}}]
         - secret:
             name: {{ include "hikyaku.accessKeySecret" $root | quote }}
             items: [{key: AWS_SECRET_ACCESS_KEY, path: access.secret}]
@@ -174,9 +176,12 @@ volumes:
 {{ $spec }}
 {{- end }}
 
-{{/* Labels and annotations of such a pod: it is replaced when its configuration changes. */}}
+{{/* Labels and annotations of such a pod. They carry its configuration, so it is replaced when that changes. */}}
 {{- define "hikyaku.podMetadata" -}}
-{{- $annotations := dict "checksum/config" (include "hikyaku.toml" .root | sha256sum) }}
+{{- $annotations := dict "hikyaku/config" (include "hikyaku.toml" .root | trim) }}
+{{- if and (eq .component "node") (not (include "hikyaku.beforeChecks" .root.Values.image.tag)) }}
+{{- $_ := set $annotations "hikyaku/waits-for-quorum" "true" }}
+{{- end }}
 {{- if or .root.Values.extraContainers .root.Values.extraInitContainers }}{{ $_ := set $annotations "kubectl.kubernetes.io/default-container" "hikyaku" }}{{ end -}}
 {{ include "hikyaku.templateMetadata" (dict "root" .root "component" .component "api" (eq .component "node") "labels" .settings.podLabels
   "annotations" (include "hikyaku.merged" (list $annotations .settings.podAnnotations) | fromYaml)) }}

@@ -1,15 +1,17 @@
 {{- /*
-Nodes before 0.16.0 stop without waiting for a quorum, so an upgrade waits for them before it changes anything. Where `lookup`
-works, this ends once all pods have been replaced.
+Nodes before 0.16.0 stop without waiting for a quorum, so an upgrade waits for them before it changes anything. The hook
+would delay a repair, so it needs a sign of such nodes: from `lookup`, or else from the values.
 */}}
 {{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace (include "hikyaku.name" .) }}
-{{- $old := true }}
+{{- $wanted := toString .Values.nodes.checkUpgrade }}
+{{- $old := eq $wanted "true" }}
 {{- with $set }}
-{{- $old = or (not (dig "metadata" "annotations" "hikyaku/waits-for-quorum" "" .))
-  (ne (dig "status" "updatedReplicas" 0 . | int) (int .spec.replicas)) }}
+{{- $isRolledOut := eq (dig "status" "updatedReplicas" 0 . | int) (int .spec.replicas) }}
+{{- $firstPodWaits := include "hikyaku.installedPod" $ | fromJson | dig "metadata" "annotations" "hikyaku/waits-for-quorum" "" }}
+{{- $old = not (and (dig "metadata" "annotations" "hikyaku/waits-for-quorum" "" .) (or $isRolledOut $firstPodWaits)) }}
 {{- end }}
 {{- $rolls := and (eq .Values.nodes.updateStrategy "RollingUpdate") (gt (int .Values.nodes.replicas) 1) }}
-{{- if and $old $rolls (dig "checkUpgrade" true .Values.nodes) (not (include "hikyaku.beforeChecks" .Values.image.tag)) }}
+{{- if and $old $rolls (ne $wanted "false") (not (include "hikyaku.beforeChecks" .Values.image.tag)) }}
 {{ include "hikyaku.checkJob" (dict "root" . "name" "check-upgrade" "hook" "pre-upgrade,pre-rollback" "pod" (include "hikyaku.checkUpgradePod" .)) }}
 {{- end }}
 

@@ -28,13 +28,19 @@ spec:
 apiVersion: gateway.networking.k8s.io/v1
 kind: HTTPRoute
 {{ include "hikyaku.apiMetadata" (dict "root" . "name" (include "hikyaku.name" .)) }}
+{{- /* Argo CD's server-side apply reports a difference unless the lists spell out their defaults. */}}
+{{- $parents := list }}
+{{- range .Values.httpRoute.parentRefs }}
+{{- $parents = append $parents (include "hikyaku.merged" (list (dict "group" "gateway.networking.k8s.io" "kind" "Gateway") .) | fromYaml) }}
+{{- end }}
 spec:
-  parentRefs: {{- toYaml .Values.httpRoute.parentRefs | nindent 4 }}
+  parentRefs: {{- toYaml $parents | nindent 4 }}
   {{- with .Values.httpRoute.hostnames }}
   hostnames: {{- toYaml . | nindent 4 }}
   {{- end }}
   rules:
-    - backendRefs: [{name: {{ include "hikyaku.name" . | quote }}, port: {{ .Values.service.port }}}]
+    - matches: [{path: {type: PathPrefix, value: /}}]
+      backendRefs: [{group: "", kind: Service, name: {{ include "hikyaku.name" . | quote }}, port: {{ .Values.service.port }}, weight: 1}]
       {{- with .Values.httpRoute.timeout }}
       timeouts: {request: {{ . }}}
       {{- end }}

@@ -1,7 +1,8 @@
 {{- $name := include "hikyaku.name" . }}
+{{- /* Argo CD's server-side apply reports a difference unless each relabeling names its action. */}}
 {{- define "hikyaku.relabelings" }}
-- {sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance], targetLabel: release}
-- {sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_component], targetLabel: component}
+- {sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_instance], targetLabel: release, action: replace}
+- {sourceLabels: [__meta_kubernetes_pod_label_app_kubernetes_io_component], targetLabel: component, action: replace}
 {{- end }}
 {{- if .Values.monitoring.podMonitor }}
 ---
@@ -37,11 +38,13 @@ spec:
         ca: {secret: {name: {{ include "hikyaku.activePeersSecret" $ | quote }}, key: ca.crt}}
         serverName: {{ include "hikyaku.cluster" $ }}
       relabelings: {{- include "hikyaku.relabelings" $ | nindent 8 }}
-        {{- if ne . "/metrics" }}
-        # Each node reports the queues that it leads.
+        {{- if eq . "/metrics/queues" }}
+        # Each node reports the queues that it leads. Tenants' requests are counted where they arrive, so also by routers.
         - {sourceLabels: [component], regex: node, action: keep}
+        {{- end }}
+        {{- if ne . "/metrics" }}
         # Targets on one port would otherwise write the same `up` series.
-        - {sourceLabels: [__metrics_path__], targetLabel: metrics_path}
+        - {sourceLabels: [__metrics_path__], targetLabel: metrics_path, action: replace}
         {{- end }}
     {{- end }}
 {{- end }}

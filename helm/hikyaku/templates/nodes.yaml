@@ -36,7 +36,10 @@ spec:
     spec: {{- include "hikyaku.podSpec" $pod | nindent 6 }}
   # This field is immutable, so it has neither a version label nor the common labels and annotations.
   volumeClaimTemplates:
-    - metadata:
+    # Kubernetes adds the version and the kind, and Argo CD's server-side apply reports a difference without them.
+    - apiVersion: v1
+      kind: PersistentVolumeClaim
+      metadata:
         name: data
         labels: {{- include "hikyaku.selector" $pod | nindent 10 }}
       spec:
