@@ -57,7 +57,7 @@ trial_rendered() {
     expect "there are not three nodes" has_nodes 3 1
     [[ $(secret_value "$release-sealing-key" sealing.key) == "$key" ]] || fail "a second render changed the key"
     pods=$(node_pods metadata.uid)
-    runbook kubernetes-runbooks.md#scaling '--grace-period=1' "POD=$release-2"
+    runbook kubernetes-runbooks.md#skip-the-wait '--grace-period=1' "POD=$release-2"
     rolled_out
     [[ $(node_pods metadata.uid) != "$pods" ]] || fail "the pod was not replaced"
     end_load "a blocked scale-in was reverted, and a pod killed"

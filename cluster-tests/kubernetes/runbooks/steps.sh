@@ -81,3 +81,10 @@ has_nodes() {
 node_address() { echo "$release-$1.$release-nodes.$namespace.svc:9325"; } # node_address ORDINAL
 node_pods() { kubectl get pods --selector app.kubernetes.io/component=node -o "jsonpath={.items[*].$1}"; } # node_pods FIELD
 json_field() { "${PYTHON:-python3}" -c 'import json, sys; print(json.load(sys.stdin)[sys.argv[1]])' "$1"; }
+
+# Installs a program unless an earlier run did, and prints its directory: neighbour NAME
+neighbour() {
+    local folder=${CARGO_TARGET_DIR:-${root:?}/target}/tools/neighbours
+    quietly "$here/runbooks/neighbours" "$folder" "$1"
+    echo "$folder/$1"
+}
