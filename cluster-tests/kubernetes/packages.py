@@ -1,6 +1,7 @@
 """Tests the image, the Debian package and the Compose file without a container engine: packages.py BINARY
 
-Needs root, dpkg and socat. Servers run in network namespaces of their own, and dpkg writes to overlays.
+Needs root, apt and socat. Servers run in network namespaces of their own, and dpkg writes to overlays. Also runs
+name_service.py.
 """
 
 import contextlib
@@ -16,6 +17,7 @@ from pathlib import Path
 
 import yaml
 
+import name_service
 from processes import expect, run, running, sqs
 
 IMAGE = Path(__file__).resolve().parents[2] / "helm/image"
@@ -37,10 +39,12 @@ def is_ready() -> bool:
 def unpack_image(binary: str, work: Path) -> Path:
     """Builds the image, and returns the root of its file system."""
     root = work / "root"
-    root.mkdir()
+    (root / "dev").mkdir(parents=True)
     run(IMAGE / "make", binary, "hikyaku:test", work / "image.tar")
     run("tar", "-C", work, "-xf", work / "image.tar", "layer.tar")
     run("tar", "-C", root, "-xf", work / "layer.tar")
+    # Container runtimes provide the devices.
+    run("mount", "--bind", "/dev", root / "dev")
     return root
 
 
@@ -70,9 +74,7 @@ def check_test_server(binary: str, work: Path) -> None:
     page = (IMAGE.parents[1] / "docs/test-server.md").read_text()
     service = yaml.safe_load(page.split("```yaml\n")[1].split("```")[0])["services"]["sqs"]
     root, log = unpack_image(binary, work), work / "test-server.log"
-    for folder in ("dev", "etc/hikyaku"):
-        (root / folder).mkdir(parents=True, exist_ok=True)
-    run("mount", "--bind", "/dev", root / "dev")
+    (root / "etc/hikyaku").mkdir()
     (root / service["volumes"][0].split(":")[1].lstrip("/")).write_text("[orders]")
     hikyaku = ["chroot", "--userspec=10001:10001", str(root), "/usr/bin/hikyaku"]
     # Container runtimes set HOME.
@@ -193,6 +195,7 @@ def main(binary: str, check: str = "", work: str = "") -> None:
     for name in checks:
         with tempfile.TemporaryDirectory() as folder:
             subprocess.run(["unshare", "--mount", "--net", sys.executable, __file__, binary, name, folder], check=True)
+    name_service.main(binary)
 
 
 if __name__ == "__main__":

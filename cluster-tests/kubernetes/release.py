@@ -193,6 +193,7 @@ def check_profile_guided_builds() -> None:
     rejected("rustup component add llvm-tools", *env, "LLVM_PROFDATA=absent", RELEASE, "unbuilt")
     install_fake(Path("pgo/old-profdata"), "#!/bin/sh\necho LLVM version 14.0.6\n")
     rejected("is from LLVM 14, but the compiler", *env, "LLVM_PROFDATA=old-profdata", pgo, "all")
+    assert "helm/image/pgo all" in (HELM / "image/Containerfile").read_text()
     print("ok    profile-guided builds keep the other flags, and need the compiler's llvm-profdata")
 
 
@@ -276,6 +277,9 @@ def check_pulling() -> None:
 def check_default_command() -> None:
     """Runs the pulled image as a container engine would without arguments."""
     config = json.loads(run("skopeo", "inspect", "--config", "dir:pulled-amd64"))["config"]
+    Path("root-amd64/dev").mkdir()
+    Path("root-amd64/dev/urandom").touch()
+    run("mount", "--bind", "/dev/urandom", "root-amd64/dev/urandom")
     # The low limit causes another warning, which must not come first.
     container = ["prlimit", "--nofile=4096", "chroot", f"--userspec={config['User']}", "root-amd64"]
     log = Path("image.log")
@@ -321,7 +325,7 @@ def main(binary: str) -> None:
         check_files(binary)
         check_bad_parts()
         check_profile_guided_builds()
-        subprocess.run(["unshare", "--net", sys.executable, __file__, "--in-namespace"], check=True)
+        subprocess.run(["unshare", "--mount", "--net", sys.executable, __file__, "--in-namespace"], check=True)
 
 
 if __name__ == "__main__":

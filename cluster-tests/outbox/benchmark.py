@@ -12,7 +12,7 @@ import time
 
 from clusters import build_flush_library
 from harness import wait_until
-from processes import flush_environment, idle_cpu_seconds
+from processes import flush_environment, idle_cpu_seconds, read_flushes
 from servers import BINARY, Relay, Servers
 
 GROUPS = 1_000
@@ -58,6 +58,8 @@ def median_ratio(flush_ms: int, arguments: argparse.Namespace) -> float:
             build_flush_library(library)
             preload = flush_environment(library, servers.directory / "flushes", flush_ms)
         servers.start(durable=True, **preload)
+        if flush_ms:
+            assert read_flushes(servers.directory / "flushes") > 0, "delaying flushes needs a dynamically linked binary"
         for number in range(arguments.rounds):
             bench = bench_rate(servers, arguments)
             rows = int(bench * arguments.seconds)

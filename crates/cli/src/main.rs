@@ -1,7 +1,10 @@
 //! The binary `hikyaku`.
 //!
 //! Every commit compiles this package again, and the profile `perf` optimises it for the allocator's sake. All other code
-//! therefore belongs in `hikyaku-commands`.
+//! therefore belongs in `hikyaku-commands`, unless it depends on how the binary is linked.
+
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod name_service;
 
 use mimalloc::MiMalloc;
 use std::process::ExitCode;
@@ -12,5 +15,9 @@ use std::process::ExitCode;
 static ALLOCATOR: MiMalloc = MiMalloc;
 
 fn main() -> ExitCode {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    if cfg!(target_feature = "crt-static") {
+        name_service::use_built_in_sources();
+    }
     hikyaku_commands::run(env!("HIKYAKU_COMMIT"))
 }

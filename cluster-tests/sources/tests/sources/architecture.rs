@@ -222,7 +222,7 @@ fn every_member_keeps_the_workspace_lints() {
 }
 
 #[test]
-fn only_the_bindings_of_aws_lc_and_of_coverage_counters_may_be_unsafe() {
+fn only_the_bindings_of_aws_lc_glibc_and_coverage_counters_may_be_unsafe() {
     let lint = concat!("unsafe", "_code");
     let mut exempt = Vec::new();
     walk(&root(), &mut |path| {
@@ -234,6 +234,7 @@ fn only_the_bindings_of_aws_lc_and_of_coverage_counters_may_be_unsafe() {
     exempt.sort();
     let bindings = [
         "cluster-tests/fuzz/src/coverage.rs",
+        "crates/cli/src/name_service.rs",
         "crates/delivery/src/topics/signing_key/aws_lc.rs",
     ];
     assert_eq!(exempt, bindings.map(|file| root().join(file)));
