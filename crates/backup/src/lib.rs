@@ -20,6 +20,7 @@ mod manifest;
 mod object;
 mod order;
 mod pace;
+mod profile;
 mod prune;
 mod repository;
 mod restore;

@@ -8,15 +8,17 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hikyaku_client::{Trust, read_ca_bundle};
 use hikyaku_net::malformed_proxy_variables;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::local::LocalFileSystem;
 use object_store::path::Path;
 use object_store::prefix::PrefixStore;
-use object_store::{ClientConfigKey, ObjectStore, RetryConfig};
+use object_store::{Certificate, ClientConfigKey, ObjectStore, RetryConfig};
 
 use crate::error::{BackupError, Result};
 use crate::object::{Digest, OBJECTS};
+use crate::profile::{self, ProfileKey, Variables};
 use crate::transport::RetryingConnector;
 
 /// How long one request to S3 may take: a pack at about 20 KiB per second.
@@ -30,7 +32,7 @@ const PROXY_VARIABLES: &[&str] = &["HTTPS_PROXY", "HTTP_PROXY", "ALL_PROXY", "AW
 pub enum Location {
     /// A local or mounted directory.
     Directory(PathBuf),
-    /// A bucket and a prefix in it. The `AWS_*` variables give the endpoint and the credentials.
+    /// A bucket and a prefix in it. The `AWS_*` variables or the AWS profile give the endpoint and the credentials.
     S3(String, Path),
 }
 
@@ -136,7 +138,10 @@ impl Location {
                 let store = builder
                     .with_bucket_name(bucket)
                     .with_retry(no_retries)
-                    .with_http_connector(RetryingConnector { note })
+                    .with_http_connector(RetryingConnector {
+                        note,
+                        authorities: authorities()?,
+                    })
                     .build()?;
                 Ok(Arc::new(PrefixStore::new(store, prefix.clone())))
             }
@@ -144,44 +149,85 @@ impl Location {
     }
 }
 
-/// Without credentials, the library would contact the instance metadata service. That needs an explicit setting.
-fn s3_builder(variables: impl Iterator<Item = (String, String)>) -> Result<AmazonS3Builder> {
-    use AmazonS3ConfigKey as Key;
+/// The CA bundle of the AWS settings.
+fn authorities() -> Result<Vec<Certificate>> {
+    let Trust::SystemAnd(file) = Trust::configured(None, None) else {
+        return Ok(Vec::new());
+    };
+    let bundle = read_ca_bundle(&file).map_err(|error| BackupError::Store(error.to_string()))?;
+    let certificates = bundle.iter().map(|der| Ok(Certificate::from_der(der)?));
+    certificates.collect()
+}
+
+/// Configures the library from the environment, and from the profile for what that lacks.
+fn s3_builder(environment: impl Iterator<Item = (String, String)>) -> Result<AmazonS3Builder> {
+    let mut variables = aws_variables(environment);
+    let has_credentials = has_credentials(&configure(&variables)?, &variables);
+    let key = profile::apply(&mut variables, has_credentials)?;
+    complete(&variables, key)
+}
+
+fn aws_variables(environment: impl Iterator<Item = (String, String)>) -> Variables {
+    // Secrets that were made from files often end with a line break.
+    let trim = |value: String| value.trim_start_matches('\u{feff}').trim().to_owned();
+    environment
+        .map(|(name, value)| (name, trim(value)))
+        .filter(|(name, value)| name.starts_with("AWS_") && !value.is_empty())
+        .collect()
+}
+
+fn configure(variables: &Variables) -> Result<AmazonS3Builder> {
     let limit = format!("{}s", REQUEST_LIMIT.as_secs());
     // Not every store has DeleteObjects, and it reports failures with a status of 200.
     let mut builder = AmazonS3Builder::new()
         .with_disable_bulk_delete(true)
-        .with_config(Key::Client(ClientConfigKey::Timeout), limit);
-    let (mut uses_instance, mut omits_checksums) = (false, false);
+        .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), limit);
     for (name, value) in variables {
-        // Secrets that were made from files often end with a line break.
-        let value = value.trim_start_matches('\u{feff}').trim();
-        uses_instance |= name == "AWS_EC2_METADATA_DISABLED" && value.eq_ignore_ascii_case("false");
-        omits_checksums |= name == "AWS_REQUEST_CHECKSUM_CALCULATION"
-            && value.eq_ignore_ascii_case("when_required");
-        if name.starts_with("AWS_")
-            && !value.is_empty()
-            && let Ok(key) = name.to_ascii_lowercase().parse()
-        {
+        if let Ok(key) = name.to_ascii_lowercase().parse() {
             if !is_well_formed(key, value) {
                 return Err(BackupError::Store(format!("{name} is malformed")));
             }
             builder = builder.with_config(key, value);
         }
     }
+    Ok(builder)
+}
+
+fn is_set_to(variables: &Variables, name: &str, wanted: &str) -> bool {
+    let value = variables.get(name);
+    value.is_some_and(|value| value.eq_ignore_ascii_case(wanted))
+}
+
+/// Without credentials, the library would contact the instance metadata service. That needs an explicit setting.
+fn has_credentials(builder: &AmazonS3Builder, variables: &Variables) -> bool {
+    use AmazonS3ConfigKey as Key;
+    let has = |key| builder.get_config_value(&key).is_some();
+    (has(Key::AccessKeyId) && has(Key::SecretAccessKey))
+        || (has(Key::WebIdentityTokenFile) && has(Key::RoleArn))
+        || has(Key::ContainerCredentialsRelativeUri)
+        || (has(Key::ContainerCredentialsFullUri) && has(Key::ContainerAuthorizationTokenFile))
+        || is_set_to(variables, "AWS_EC2_METADATA_DISABLED", "false")
+}
+
+/// Fails unless the variables or the profile's `key` give credentials.
+fn complete(variables: &Variables, key: Option<ProfileKey>) -> Result<AmazonS3Builder> {
+    use AmazonS3ConfigKey as Key;
+    let mut builder = configure(variables)?;
+    let omits_checksums = is_set_to(
+        variables,
+        "AWS_REQUEST_CHECKSUM_CALCULATION",
+        "when_required",
+    );
     // Object Lock requires a checksum. The signature needs this digest anyway.
     if !omits_checksums && builder.get_config_value(&Key::Checksum).is_none() {
         builder = builder.with_checksum_algorithm(Checksum::SHA256);
     }
-    let has = |key| builder.get_config_value(&key).is_some();
-    let has_credentials = (has(Key::AccessKeyId) && has(Key::SecretAccessKey))
-        || (has(Key::WebIdentityTokenFile) && has(Key::RoleArn))
-        || has(Key::ContainerCredentialsRelativeUri)
-        || (has(Key::ContainerCredentialsFullUri) && has(Key::ContainerAuthorizationTokenFile));
-    if !has_credentials && !uses_instance {
+    if let Some(key) = key {
+        builder = builder.with_credentials(Arc::new(key));
+    } else if !has_credentials(&builder, variables) {
         return Err(BackupError::Store(
-            "no S3 credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or AWS_EC2_METADATA_DISABLED=false \
-             for the role of an EC2 instance"
+            "no S3 credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, AWS_PROFILE, or \
+             AWS_EC2_METADATA_DISABLED=false for the role of an EC2 instance"
                 .to_owned(),
         ));
     }
@@ -216,11 +262,9 @@ mod tests {
     use super::*;
 
     fn builder(variables: &[(&str, &str)]) -> Result<AmazonS3Builder> {
-        s3_builder(
-            variables
-                .iter()
-                .map(|(name, value)| (name.to_string(), value.to_string())),
-        )
+        let variables = variables.iter();
+        let variables = variables.map(|(name, value)| (name.to_string(), value.to_string()));
+        complete(&aws_variables(variables), None)
     }
 
     #[test]

@@ -12,11 +12,11 @@ use bytes::{Bytes, BytesMut};
 use futures_util::TryStreamExt;
 use futures_util::future::BoxFuture;
 use http::{Response, StatusCode};
-use object_store::ClientOptions;
 use object_store::client::{
     HttpClient, HttpConnector, HttpError, HttpErrorKind, HttpRequest, HttpResponse, HttpService,
     ReqwestConnector,
 };
+use object_store::{Certificate, ClientOptions};
 use tokio::time::{Instant, sleep, timeout};
 
 /// How long a request to the store or the cluster is retried: a long command should outlast the restart of a server.
@@ -54,6 +54,8 @@ const TRANSIENT_CODES: [&str; 7] = [
 #[derive(Debug)]
 pub(crate) struct RetryingConnector {
     pub note: fn(&str),
+    /// CAs to trust besides the system's.
+    pub authorities: Vec<Certificate>,
 }
 
 #[derive(Debug)]
@@ -79,7 +81,9 @@ enum Failure {
 
 impl HttpConnector for RetryingConnector {
     fn connect(&self, options: &ClientOptions) -> object_store::Result<HttpClient> {
-        let client = ReqwestConnector::default().connect(options)?;
+        let authorities = self.authorities.iter().cloned();
+        let options = authorities.fold(options.clone(), ClientOptions::with_root_certificate);
+        let client = ReqwestConnector::default().connect(&options)?;
         Ok(HttpClient::new(RetryingClient::new(client, self.note)))
     }
 }
@@ -204,7 +208,9 @@ impl Failure {
         }
         let cause = error.to_string();
         match cause.contains("invalid peer certificate") {
-            true => Self::Permanent(format!("{cause}; check the endpoint and SSL_CERT_FILE")),
+            true => Self::Permanent(format!(
+                "{cause}; check the endpoint, and AWS_CA_BUNDLE or SSL_CERT_FILE"
+            )),
             false => Self::Transient(cause),
         }
     }

@@ -26,6 +26,7 @@
 
 mod attributes;
 mod check;
+mod connector;
 mod consumer;
 mod filler;
 mod meter;

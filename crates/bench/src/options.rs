@@ -11,16 +11,17 @@ use zeroize::Zeroizing;
 /// The flags of `hikyaku bench`.
 #[derive(Clone, Debug, Args)]
 pub struct Options {
-    /// The SQS endpoint: an HTTP or HTTPS URL without a path.
-    #[arg(long, value_name = "URL", default_value = "http://127.0.0.1:9324")]
-    pub(crate) endpoint: String,
-    /// Trust the CA certificates in this PEM file instead of the system's.
+    /// The SQS endpoint: an HTTP or HTTPS URL without a path. Defaults to `AWS_ENDPOINT_URL_SQS`, `AWS_ENDPOINT_URL` and the
+    /// profile's as in the AWS SDKs, then to http://127.0.0.1:9324.
+    #[arg(long, value_name = "URL")]
+    pub(crate) endpoint: Option<String>,
+    /// Trust the CA certificates in this PEM file instead of the system's and those of `AWS_CA_BUNDLE`.
     #[arg(long, value_name = "FILE")]
     pub(crate) ca: Option<PathBuf>,
-    /// The region used to sign requests.
-    #[arg(long, env = "AWS_REGION", default_value = "us-east-1")]
-    pub(crate) region: String,
-    /// The access key id. If omitted, web identity is used as in the AWS SDKs, or else the placeholder key `any`.
+    /// The region used to sign requests. Defaults to `AWS_DEFAULT_REGION`, then to the profile's, then to us-east-1.
+    #[arg(long, env = "AWS_REGION")]
+    pub(crate) region: Option<String>,
+    /// The access key id. If omitted, web identity or the profile is used as in the AWS SDKs, or else the placeholder key `any`.
     #[arg(long, value_name = "ID", env = "AWS_ACCESS_KEY_ID")]
     pub(crate) access_key_id: Option<String>,
     /// The secret access key. Prefer the environment variable: other local users can see command-line flags.

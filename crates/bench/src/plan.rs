@@ -1,15 +1,10 @@
 //! A run whose flags make sense together, and the streams and queues of its producers and consumers.
 
-use std::time::Duration;
-
-use hikyaku_client::profile::{self, Server};
-use hikyaku_client::{
-    BATCH_SIZE_MAX, CredentialError, CredentialSource, Credentials, SQS_BATCH_SIZE, SqsConnector,
-};
+use hikyaku_client::{BATCH_SIZE_MAX, SQS_BATCH_SIZE, SqsConnector, profile};
 use hikyaku_net::EndpointError;
-use zeroize::Zeroizing;
 
 use crate::attributes::{ATTRIBUTE_BYTES, ATTRIBUTES_LIMIT};
+use crate::connector::connector;
 use crate::options::{Options, Phase};
 use crate::stamp::{RUN_LIMIT, STAMP_BYTES, STREAM_LIMIT};
 
@@ -30,9 +25,6 @@ const SECONDS_LIMIT: u64 = 86_400;
 
 /// AWS's limit of a visibility timeout, in seconds.
 const VISIBILITY_TIMEOUT_LIMIT: u64 = 43_200;
-
-/// The key that signs when none is given: `hikyaku dev` and the emulators take any.
-const ANY_KEY: &str = "any";
 
 /// Why flags make no sense.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -95,9 +87,9 @@ pub enum PlanError {
     /// A credential that cannot be in a header; it is not shown.
     #[error("--{0} contains characters that are not allowed in an HTTP header")]
     Credential(&'static str),
-    /// The settings for web identity are unusable.
+    /// The AWS variables or the profile are unusable.
     #[error("{0}")]
-    WebIdentity(String),
+    AwsSettings(String),
 }
 
 /// A run.
@@ -105,6 +97,7 @@ pub(crate) struct Plan {
     pub(crate) options: Options,
     pub(crate) run: u64,
     pub(crate) connector: SqsConnector,
+    pub(crate) region: String,
     pub(crate) groups: u32,
     /// The queue of each stream. With a topic, the producers' streams are repeated for each queue.
     pub(crate) stream_queues: Vec<u32>,
@@ -128,9 +121,9 @@ impl Plan {
         check_ranges(&options)?;
         check_body(&options)?;
         check_together(&options)?;
-        let credentials = credentials(&options)?;
-        let (ca, timeout) = (options.ca.as_deref(), Duration::from_secs(options.timeout));
-        let connector = SqsConnector::new(&options.endpoint, ca, credentials, timeout)?;
+        let region = options.region.clone();
+        let region = region.unwrap_or_else(profile::configured_region);
+        let connector = connector(&options, &region)?;
         let groups = match options.fifo {
             true => options.groups.unwrap_or(DEFAULT_GROUPS),
             false => 0,
@@ -145,6 +138,7 @@ impl Plan {
         Ok(Self {
             run: random % RUN_LIMIT,
             connector,
+            region,
             groups,
             stream_queues,
             producers,
@@ -296,37 +290,6 @@ fn check_together(options: &Options) -> Result<(), PlanError> {
         Some((_, words)) => Err(PlanError::Together(words)),
         None => Ok(()),
     }
-}
-
-fn credentials(options: &Options) -> Result<CredentialSource, PlanError> {
-    let (id, secret) = match (&options.access_key_id, &options.secret_access_key) {
-        (Some(id), Some(secret)) => (id.clone(), secret.0.clone()),
-        (None, None) => {
-            let server = Server {
-                url: &options.endpoint,
-                ca_file: options.ca.as_deref(),
-            };
-            match profile::web_identity(server, &options.region) {
-                Ok(Some(source)) => return Ok(source),
-                Ok(None) => (ANY_KEY.to_owned(), Zeroizing::new(ANY_KEY.to_owned())),
-                Err(error) => return Err(PlanError::WebIdentity(format!("{error:#}"))),
-            }
-        }
-        (Some(_), None) | (None, Some(_)) => {
-            return Err(PlanError::Together(
-                "--access-key-id and --secret-access-key must be set together",
-            ));
-        }
-    };
-    let session_token = options.session_token.as_ref().map(|token| token.0.clone());
-    let credentials = Credentials::new(id, secret, session_token, options.region.clone());
-    credentials.map(Into::into).map_err(|error| {
-        PlanError::Credential(match error {
-            CredentialError::AccessKeyId => "access-key-id",
-            CredentialError::Region => "region",
-            CredentialError::SessionToken => "session-token",
-        })
-    })
 }
 
 /// The queues of one of so many clients: one of its own where there are enough clients, otherwise its

@@ -38,6 +38,8 @@ pub(crate) enum DrainEnd {
 #[derive(Clone, Debug)]
 pub(crate) struct Summary {
     run: u64,
+    endpoint: String,
+    region: String,
     groups: u32,
     options: Options,
 }
@@ -46,6 +48,8 @@ impl Summary {
     pub(crate) fn of(plan: &Plan) -> Self {
         Self {
             run: plan.run,
+            endpoint: plan.connector.sqs_url(),
+            region: plan.region.clone(),
             groups: plan.groups,
             options: plan.options.clone(),
         }
@@ -218,7 +222,7 @@ impl Report {
         format!(
             "{topic}{} × {kind} at {}, batches of {}, bodies of {} bytes, {} producers, {} consumers, {pace}",
             options.queues,
-            options.endpoint,
+            self.summary.endpoint,
             options.batch,
             options.body_bytes,
             options.producers,
@@ -269,8 +273,8 @@ impl Report {
     fn plan_json(&self) -> Value {
         let options = &self.summary.options;
         json!({
-            "endpoint": options.endpoint,
-            "region": options.region,
+            "endpoint": self.summary.endpoint,
+            "region": self.summary.region,
             "phase": options.phase.word(),
             "queues": options.queues,
             "topic": options.topic.map(Delivery::word),

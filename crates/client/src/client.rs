@@ -3,7 +3,6 @@
 //! A call is one attempt: a request is repeated only if it certainly never left, or if its session had ended.
 
 use std::fmt;
-use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -20,6 +19,7 @@ use crate::error::CallError;
 use crate::link::Link;
 use crate::session::CredentialSource;
 use crate::signer::{HashedBody, Signer};
+use crate::trust::Trust;
 
 /// A signing client that makes one call after the other.
 pub struct SqsClient {
@@ -55,12 +55,12 @@ impl SqsConnector {
     /// As [`SqsClient::new`].
     pub fn new(
         url: &str,
-        ca: Option<&Path>,
+        trust: impl Into<Trust>,
         credentials: impl Into<CredentialSource>,
         timeout: Duration,
     ) -> Result<Self, EndpointError> {
         Ok(Self(watch::Sender::new(Settings {
-            endpoint: Arc::new(Endpoint::parse(url, ca)?),
+            endpoint: Arc::new(trust.into().endpoint(url)?),
             sns_endpoint: None,
             sqs_url: url.into(),
             sns_url: url.into(),
@@ -70,9 +70,9 @@ impl SqsConnector {
     }
 
     /// Sends SNS actions to this URL. Fails as [`SqsClient::new`].
-    pub fn with_sns(self, url: &str, ca: Option<&Path>) -> Result<Self, EndpointError> {
+    pub fn with_sns(self, url: &str, trust: impl Into<Trust>) -> Result<Self, EndpointError> {
         if url != self.sns_url() {
-            let endpoint = Arc::new(Endpoint::parse(url, ca)?);
+            let endpoint = Arc::new(trust.into().endpoint(url)?);
             self.0.send_modify(|settings| {
                 (settings.sns_endpoint, settings.sns_url) = (Some(endpoint), url.into());
             });
@@ -112,18 +112,17 @@ impl fmt::Debug for SqsClient {
 }
 
 impl SqsClient {
-    /// A client for the endpoint at this URL, which connects with its first call. `ca` is a file of certificates to
-    /// trust instead of the system's, and `timeout` is for each call.
+    /// A client for the endpoint at this URL, which connects with its first call. `timeout` is for each call.
     ///
     /// # Errors
     /// When the URL is none of an endpoint, or there are no certificates to trust.
     pub fn new(
         url: &str,
-        ca: Option<&Path>,
+        trust: impl Into<Trust>,
         credentials: impl Into<CredentialSource>,
         timeout: Duration,
     ) -> Result<Self, EndpointError> {
-        Ok(SqsConnector::new(url, ca, credentials, timeout)?.client())
+        Ok(SqsConnector::new(url, trust, credentials, timeout)?.client())
     }
 
     fn following(mut renewals: watch::Receiver<Settings>) -> Self {

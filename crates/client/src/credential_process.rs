@@ -20,9 +20,13 @@ const OUTPUT_BYTES_MAX: u64 = 64 << 10;
 
 /// An access key.
 pub struct AccessKey {
+    /// The access key id.
     pub id: String,
+    /// The secret access key.
     pub secret: Zeroizing<String>,
+    /// The token of temporary credentials.
     pub session_token: Option<Zeroizing<String>>,
+    /// `None` if it does not expire, or the source does not say.
     pub expires_at: Option<SystemTime>,
 }
 

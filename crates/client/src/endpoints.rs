@@ -8,9 +8,7 @@ use crate::profile::{Profile, variable};
 /// As in the SDKs, the first of these wins: `AWS_ENDPOINT_URL_<SERVICE>`, `AWS_ENDPOINT_URL`, the profile's `services`
 /// section, and its `endpoint_url`.
 pub fn configured(service: &str, profile: Option<&str>) -> anyhow::Result<Option<String>> {
-    let of_environment = variable("AWS_PROFILE");
-    let profile = Profile::read(profile.or(of_environment.as_deref()))?;
-    profile.endpoint(service, variable)
+    Profile::selected(profile)?.endpoint(service, variable)
 }
 
 /// The URL that a profile itself has for a service, whatever the environment says.

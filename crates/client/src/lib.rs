@@ -18,6 +18,7 @@ pub mod query;
 pub mod retry;
 mod session;
 mod signer;
+mod trust;
 mod web_identity;
 
 pub use api::{Action, Api};
@@ -31,3 +32,4 @@ pub use error::{CallError, ExchangeError};
 pub use policy::queue_policy;
 pub use session::{CredentialSource, Sessions};
 pub use signer::HashedBody;
+pub use trust::{Trust, read_ca_bundle};

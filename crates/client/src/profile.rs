@@ -1,19 +1,21 @@
 //! Credentials for an SQS endpoint, from where AWS's tools have them: the environment, or a profile in the user's files.
 
 use crate::amazon::{amazon_region, sts_beside};
-use crate::credential_process::{self, AccessKey};
+use crate::credential_process;
 use crate::credentials::Credentials;
 use crate::session::CredentialSource;
+use crate::trust::Trust;
 use crate::web_identity::{ForeignToken, WebIdentity};
 use anyhow::{Context, bail};
-use hikyaku_net::Endpoint;
 use hikyaku_text::read_text;
 use std::collections::BTreeMap;
 use std::env;
 use std::io::ErrorKind;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::SystemTime;
 use zeroize::Zeroizing;
+
+pub use crate::credential_process::AccessKey;
 
 const DEFAULT_REGION: &str = "us-east-1";
 
@@ -42,8 +44,8 @@ pub enum Fallback {
 pub struct Server<'a> {
     /// Its URL.
     pub url: &'a str,
-    /// The certificates to trust instead of the system's, also for STS.
-    pub ca_file: Option<&'a Path>,
+    /// The CAs to trust, also for STS.
+    pub trust: &'a Trust,
 }
 
 /// Credentials, and when the caller must load them again. Web identity renews itself.
@@ -58,7 +60,7 @@ struct Lookup<'a> {
     variable: &'a dyn Fn(&str) -> Option<String>,
 }
 
-/// The credentials for an endpoint. Those of the environment win over the profile, and so does its region.
+/// The credentials for an endpoint, in `region` or else the profile's. Those of the environment win over the profile.
 pub fn credentials(
     server: Server<'_>,
     profile: Option<String>,
@@ -67,7 +69,7 @@ pub fn credentials(
 ) -> anyhow::Result<Loaded> {
     let named = profile.or_else(|| variable("AWS_PROFILE"));
     let profile = Profile::read(named.as_deref())?;
-    let lookup = Lookup::new(server, profile, region_variable().or(region), &variable);
+    let lookup = Lookup::new(server, profile, region, &variable);
     match (
         variable("AWS_ACCESS_KEY_ID"),
         variable("AWS_SECRET_ACCESS_KEY"),
@@ -116,14 +118,19 @@ fn ambient_identity(
     profile: Option<&str>,
     region: Option<String>,
 ) -> anyhow::Result<Option<WebIdentity>> {
-    let named = variable("AWS_PROFILE");
-    let profile = Profile::read(profile.or(named.as_deref())).unwrap_or_default();
+    let profile = Profile::selected(profile).unwrap_or_default();
     Lookup::new(server, profile, region, &variable).identity()
 }
 
 /// The region of the environment.
 pub fn region_variable() -> Option<String> {
     variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"))
+}
+
+/// The region of the environment, or else of its profile, or else `us-east-1`.
+pub fn configured_region() -> String {
+    let region = region_variable().or_else(|| Profile::selected(None).ok()?.text("region"));
+    region.unwrap_or_else(|| DEFAULT_REGION.to_owned())
 }
 
 /// The variables that the AWS SDK of a child process needs to find the same key as [`credentials`].
@@ -204,7 +211,10 @@ impl<'a> Lookup<'a> {
                 .unwrap_or_else(|| format!("hikyaku-{:08x}", fastrand::u32(..))),
             token_file: token_file.into(),
             region: self.region.clone(),
-            sts: Endpoint::parse(&sts_url, self.server.ca_file)
+            sts: self
+                .server
+                .trust
+                .endpoint(&sts_url)
                 .context("STS endpoint")?
                 .into(),
             sts_url,
@@ -279,15 +289,20 @@ pub(crate) fn variable(name: &str) -> Option<String> {
 
 /// The settings of a profile, from both files.
 #[derive(Default)]
-pub(crate) struct Profile {
+pub struct Profile {
     settings: BTreeMap<String, String>,
     /// The `services` section that it names.
     services: BTreeMap<String, String>,
 }
 
 impl Profile {
+    /// Reads a profile, or else that of `AWS_PROFILE`, or else the default one.
+    pub(crate) fn selected(named: Option<&str>) -> anyhow::Result<Self> {
+        Self::read(named.or(variable("AWS_PROFILE").as_deref()))
+    }
+
     /// Reads a profile, or the default one, which need not exist.
-    pub(crate) fn read(named: Option<&str>) -> anyhow::Result<Self> {
+    pub fn read(named: Option<&str>) -> anyhow::Result<Self> {
         let config = read("AWS_CONFIG_FILE", ".aws/config")?.unwrap_or_default();
         let keys = read("AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials")?.unwrap_or_default();
         let profile = Self::parse(named.unwrap_or("default"), &config, &keys);
@@ -311,8 +326,8 @@ impl Profile {
         }
     }
 
-    /// The URL for a service, from `variable` or else from this self.
-    pub(crate) fn endpoint(
+    /// The URL for a service, from `variable` or else from this profile.
+    pub fn endpoint(
         &self,
         service: &str,
         variable: impl Fn(&str) -> Option<String>,
@@ -340,7 +355,7 @@ impl Profile {
     }
 
     /// The profile's access key, if it has a source for one.
-    fn key(&self) -> anyhow::Result<Option<AccessKey>> {
+    pub fn key(&self) -> anyhow::Result<Option<AccessKey>> {
         let setting = |name: &str| self.text(name);
         // Keys next to a role belong to another identity: the one that assumes it.
         reject(&["role_arn"], setting)?;
@@ -362,7 +377,8 @@ impl Profile {
         Ok(None)
     }
 
-    pub(crate) fn text(&self, key: &str) -> Option<String> {
+    /// A setting; `None` if it is empty.
+    pub fn text(&self, key: &str) -> Option<String> {
         self.settings
             .get(key)
             .filter(|value| !value.is_empty())
@@ -439,7 +455,7 @@ mod tests {
             };
             let server = Server {
                 url,
-                ca_file: Some(&ca_file),
+                trust: &Trust::Only(ca_file.clone()),
             };
             let profile = Profile::parse("default", &config, "");
             let identity = Lookup::new(server, profile, None, &variable).identity();

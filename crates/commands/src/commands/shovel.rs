@@ -22,7 +22,7 @@ pub struct Shovel {
     #[arg(long, value_name = "QUEUE")]
     to: String,
 
-    /// The AWS profile for the source. It overrides the keys and the region of the environment.
+    /// The AWS profile for the source. It overrides the keys, the region and the CA bundle of the environment.
     #[arg(long, value_name = "NAME")]
     from_profile: Option<String>,
 

@@ -2,14 +2,14 @@
 
 use super::context::{self, Context as Chosen};
 use super::defaults::{ADMIN_CA_FILE, CONTEXT};
-use super::endpoint::credentials;
+use super::endpoint::{credentials, trust};
 use crate::output::note;
 use anyhow::{Context, ensure};
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
-use hikyaku_client::{SqsConnector, endpoints, profile};
+use hikyaku_client::{SqsConnector, Trust, endpoints, profile};
 use std::convert::Infallible;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 use tokio::task::spawn_blocking;
 use tokio::time::sleep;
@@ -36,7 +36,7 @@ pub struct ConnectorArgs {
     #[arg(long, global = true, value_name = "URL")]
     endpoint_url: Option<String>,
 
-    /// Trust the CA certificates in this PEM file for the endpoint.
+    /// Trust the CA certificates in this PEM file for the endpoint, instead of the system's and those of `AWS_CA_BUNDLE`.
     #[arg(
         long,
         global = true,
@@ -57,7 +57,7 @@ pub struct Target {
     sqs_url: String,
     sns_url: String,
     chosen: Chosen,
-    /// A profile whose keys and region override those of the environment.
+    /// A profile whose keys, region and CA bundle override those of the environment.
     own_profile: Option<String>,
 }
 
@@ -103,9 +103,17 @@ impl ConnectorArgs {
 }
 
 impl Target {
-    /// The URL for SQS, and the file of the CAs to trust there.
-    pub fn sqs_endpoint(&self) -> (&str, Option<&Path>) {
-        (&self.sqs_url, self.chosen.ca_file.as_deref())
+    /// The URL for SQS.
+    pub fn sqs_url(&self) -> &str {
+        &self.sqs_url
+    }
+
+    /// The CAs to trust.
+    pub fn trust(&self) -> Trust {
+        match &self.own_profile {
+            Some(name) => Trust::of_profile(self.chosen.ca_file.as_deref(), name),
+            None => trust(&self.chosen),
+        }
     }
 
     /// An SQS endpoint, with the SNS endpoint that belongs to it.
@@ -138,7 +146,7 @@ impl Target {
         if matches!(endpoints::configured("sns", named), Ok(None)) {
             variables.push(("AWS_ENDPOINT_URL_SNS", self.sns_url.clone()));
         }
-        if let Some(url) = profile::sts_url(self.server(), named) {
+        if let Some(url) = profile::sts_url(self.server(&self.trust()), named) {
             variables.push(("AWS_ENDPOINT_URL_STS", url));
         }
         variables
@@ -163,10 +171,10 @@ impl Target {
             .collect()
     }
 
-    fn server(&self) -> profile::Server<'_> {
+    fn server<'a>(&'a self, trust: &'a Trust) -> profile::Server<'a> {
         profile::Server {
             url: &self.sqs_url,
-            ca_file: self.chosen.ca_file.as_deref(),
+            trust,
         }
     }
 
@@ -205,13 +213,14 @@ impl Target {
 
     /// A connector, and when its credentials expire.
     fn connect(&self) -> anyhow::Result<(SqsConnector, Option<SystemTime>)> {
+        let trust = self.trust();
         let (credentials, expires_at) = match &self.own_profile {
-            Some(name) => profile::credentials_of(self.server(), name, None)?,
+            Some(name) => profile::credentials_of(self.server(&trust), name, None)?,
             None => credentials(&self.chosen, &self.sqs_url)?,
         };
-        let ca_file = self.chosen.ca_file.as_deref();
-        let connector = SqsConnector::new(&self.sqs_url, ca_file, credentials, RESPONSE_LIMIT)?;
-        Ok((connector.with_sns(&self.sns_url, ca_file)?, expires_at))
+        let connector =
+            SqsConnector::new(&self.sqs_url, trust.clone(), credentials, RESPONSE_LIMIT)?;
+        Ok((connector.with_sns(&self.sns_url, trust)?, expires_at))
     }
 
     /// Loads new credentials, and returns when they expire.

@@ -12,7 +12,7 @@ use hikyaku_admin_api::{Declaration, QueueStats, RequestKind};
 use hikyaku_client::profile::{self, Fallback, Loaded, Server};
 use hikyaku_client::query::Form;
 use hikyaku_client::retry::{Transient, retry};
-use hikyaku_client::{Api, CallError, CredentialSource, SqsClient, endpoints};
+use hikyaku_client::{Api, CallError, CredentialSource, SqsClient, Trust, endpoints};
 use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -90,9 +90,8 @@ impl EndpointQueues {
     /// Uses the keys of the environment, or of a profile. Connects with the first action.
     pub fn open(url: &str, chosen: &Chosen) -> anyhow::Result<Self> {
         let (credentials, expires_at) = credentials(chosen, url)?;
-        let ca_file = chosen.ca_file.as_deref();
         Ok(Self {
-            client: SqsClient::new(url, ca_file, credentials.clone(), ANSWER_LIMIT)?,
+            client: SqsClient::new(url, trust(chosen), credentials.clone(), ANSWER_LIMIT)?,
             others: BTreeMap::new(),
             credentials,
             url: url.to_owned(),
@@ -144,9 +143,9 @@ impl EndpointQueues {
         let client = match self.others.entry(service) {
             Entry::Occupied(entry) => entry.into_mut(),
             Entry::Vacant(entry) => {
-                let (ca_file, credentials) =
-                    (self.chosen.ca_file.as_deref(), self.credentials.clone());
-                entry.insert(SqsClient::new(&url, ca_file, credentials, ANSWER_LIMIT)?)
+                let trust = trust(&self.chosen);
+                let credentials = self.credentials.clone();
+                entry.insert(SqsClient::new(&url, trust, credentials, ANSWER_LIMIT)?)
             }
         };
         let mut policy = RetryPolicy::new(RequestKind::Repeatable);
@@ -279,14 +278,19 @@ pub fn credentials(chosen: &Chosen, url: &str) -> anyhow::Result<Loaded> {
     };
     let server = Server {
         url,
-        ca_file: chosen.ca_file.as_deref(),
+        trust: &trust(chosen),
     };
     profile::credentials(
         server,
         chosen.profile.clone(),
-        chosen.region.clone(),
+        profile::region_variable().or(chosen.region.clone()),
         fallback,
     )
+}
+
+/// The CAs to trust at an endpoint.
+pub fn trust(chosen: &Chosen) -> Trust {
+    Trust::configured(chosen.ca_file.as_deref(), chosen.profile.as_deref())
 }
 
 /// What to say of a URL that answers something else.

@@ -40,7 +40,7 @@ pub fn endpoint(errors: &'static [(u16, &str)]) -> (String, Receiver<String>) {
                 .lines()
                 .find_map(|it| it.strip_prefix("content-length: "));
             stream
-                .read_exact(&mut vec![0; length.unwrap().parse().unwrap()])
+                .read_exact(&mut vec![0; length.unwrap_or("0").parse().unwrap()])
                 .unwrap();
             record.send(head).ok();
             let (status, body) = match errors.get(index) {

@@ -1,5 +1,6 @@
 //! How commands choose a server, authenticate, retry and fail over.
 
+mod aws_settings;
 mod failover;
 mod mocks;
 mod profiles;

@@ -41,7 +41,7 @@ pub enum Command {
 
 #[derive(Debug, Args)]
 pub struct At {
-    /// A directory, or `s3://BUCKET[/PREFIX]` with the endpoint and credentials in the `AWS_*` variables.
+    /// A directory, or `s3://BUCKET[/PREFIX]` with the endpoint and credentials in the `AWS_*` variables or the AWS profile.
     location: Location,
 }
 

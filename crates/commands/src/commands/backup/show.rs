@@ -14,7 +14,7 @@ use crate::times::ms_to_second;
 
 #[derive(Debug, Args)]
 pub struct Show {
-    /// A directory, or `s3://BUCKET[/PREFIX]` with the endpoint and credentials in the `AWS_*` variables.
+    /// A directory, or `s3://BUCKET[/PREFIX]` with the endpoint and credentials in the `AWS_*` variables or the AWS profile.
     location: Location,
     /// The backup to show. Defaults to the latest, if all are of one cluster.
     #[arg(long, value_name = "ID")]

@@ -16,7 +16,7 @@ use hikyaku_chaos::report::{Verdict, page};
 use hikyaku_chaos::{
     Event, Fault, Injection, Plan, REQUEST_TIMEOUT, Release, Report, Target, Upgrade,
 };
-use hikyaku_client::{SqsConnector, profile};
+use hikyaku_client::{SqsConnector, Trust, profile};
 use std::cell::RefCell;
 use std::fs::{self, OpenOptions};
 use std::io::{IsTerminal, stderr};
@@ -196,28 +196,26 @@ fn tenants(flags: &Flags, url: &str, plan: &Plan) -> anyhow::Result<Vec<SqsConne
         ..Chosen::default()
     };
     let ca_file = flags.ca_file.as_deref();
-    let first = credentials(&chosen, url)?;
-    let second = flags
-        .second_profile
-        .as_deref()
-        .map(|name| {
-            profile::credentials_of(
-                profile::Server { url, ca_file },
-                name,
-                profile::region_variable(),
-            )
-        })
-        .transpose()?;
+    let mut tenants = vec![(credentials(&chosen, url)?, Trust::configured(ca_file, None))];
+    if let Some(name) = &flags.second_profile {
+        // Both tenants use the same server, so the first one's CAs serve a profile without its own.
+        let trust = match Trust::of_profile(ca_file, name) {
+            Trust::System => Trust::configured(None, None),
+            own => own,
+        };
+        let server = profile::Server { url, trust: &trust };
+        let loaded = profile::credentials_of(server, name, profile::region_variable())?;
+        tenants.push((loaded, trust));
+    }
     let ends_at = SystemTime::now() + plan.duration.unwrap_or_default() + CREDENTIALS_MARGIN;
-    let connectors = [first]
+    let connectors = tenants
         .into_iter()
-        .chain(second)
-        .map(|(credentials, expires_at)| {
+        .map(|((credentials, expires_at), trust)| {
             ensure!(
-                expires_at.is_none_or(|it| it > ends_at),
+                expires_at.is_none_or(|expiry| expiry > ends_at),
                 "the credentials would expire during the run"
             );
-            SqsConnector::new(url, ca_file, credentials, REQUEST_TIMEOUT).map_err(Error::new)
+            SqsConnector::new(url, trust, credentials, REQUEST_TIMEOUT).map_err(Error::new)
         });
     connectors.collect()
 }

@@ -27,8 +27,8 @@ pub struct Reset {
 impl Reset {
     pub fn run(self) -> anyhow::Result<()> {
         let target = self.connector.target()?;
-        let (url, ca_file) = target.sqs_endpoint();
-        let endpoint = Endpoint::parse(url, ca_file)?;
+        let url = target.sqs_url();
+        let endpoint = target.trust().endpoint(url)?;
         block_on(async {
             let result = tokio::time::timeout(TIMEOUT, request_reset(&endpoint)).await;
             let result = result.unwrap_or_else(|_| Err(anyhow!("no response in time")));

@@ -3,7 +3,7 @@
 use super::port::is_open;
 use super::report::{Report, check_clock};
 use crate::connection::context::Context;
-use crate::connection::endpoint::{authority, credentials, no_endpoint};
+use crate::connection::endpoint::{authority, credentials, no_endpoint, trust};
 use crate::connection::port::{Protocol, connection_fault, protocol};
 use hikyaku_client::{CallError, SqsClient};
 use serde_json::{Value, json};
@@ -16,7 +16,7 @@ pub async fn check(url: &str, queue_url: Option<&str>, chosen: &Context, report:
     let Some((keys, _)) = report.take("access key", credentials(chosen, url)) else {
         return;
     };
-    let client = SqsClient::new(url, chosen.ca_file.as_deref(), keys, ANSWER_LIMIT);
+    let client = SqsClient::new(url, trust(chosen), keys, ANSWER_LIMIT);
     let Some(mut client) = report.take("endpoint", client.map_err(Into::into)) else {
         return;
     };

@@ -1,0 +1,89 @@
+//! The certificate authorities that a client trusts.
+//!
+//! A CA bundle from the AWS settings adds to the system's CAs, although it replaces them in the AWS SDKs: one environment
+//! often serves both a cluster with a private CA and AWS, as when backing up to S3.
+
+use crate::profile::{Profile, variable};
+use hikyaku_net::tls::system_roots;
+use hikyaku_net::{Endpoint, EndpointError};
+use rustls::pki_types::CertificateDer;
+use rustls::pki_types::pem::PemObject;
+use std::error::Error;
+use std::path::{Path, PathBuf};
+
+const BUNDLE_VARIABLE: &str = "AWS_CA_BUNDLE";
+const BUNDLE_SETTING: &str = "ca_bundle";
+
+/// The CAs that may have signed a server's certificate.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Trust {
+    /// The system's.
+    System,
+    /// Only those in this PEM file.
+    Only(PathBuf),
+    /// The system's, and those in this PEM file.
+    SystemAnd(PathBuf),
+}
+
+impl Trust {
+    /// The first of `ca_file`, `AWS_CA_BUNDLE` and the profile's `ca_bundle`. `profile` defaults to `AWS_PROFILE`.
+    pub fn configured(ca_file: Option<&Path>, profile: Option<&str>) -> Self {
+        let bundle = || variable(BUNDLE_VARIABLE).or_else(|| bundle_of(profile));
+        Self::choose(ca_file, bundle)
+    }
+
+    /// The same for a profile that overrides the environment.
+    pub fn of_profile(ca_file: Option<&Path>, profile: &str) -> Self {
+        let bundle = || bundle_of(Some(profile)).or_else(|| variable(BUNDLE_VARIABLE));
+        Self::choose(ca_file, bundle)
+    }
+
+    fn choose(ca_file: Option<&Path>, bundle: impl FnOnce() -> Option<String>) -> Self {
+        match ca_file {
+            Some(file) => Self::Only(file.to_owned()),
+            None => bundle().map_or(Self::System, |file| Self::SystemAnd(file.into())),
+        }
+    }
+
+    /// Reads a URL, and the certificates if it needs TLS.
+    pub fn endpoint(&self, url: &str) -> Result<Endpoint, EndpointError> {
+        match self {
+            Self::System => Endpoint::parse(url, None),
+            Self::Only(file) => Endpoint::parse(url, Some(file)),
+            Self::SystemAnd(file) => Endpoint::with_roots(url, || {
+                let mut roots = system_roots();
+                roots.add_parsable_certificates(read_ca_bundle(file)?);
+                Ok(roots)
+            }),
+        }
+    }
+}
+
+/// Trusts only this file, or else the system, whatever the AWS settings say.
+impl From<Option<&Path>> for Trust {
+    fn from(ca_file: Option<&Path>) -> Self {
+        Self::choose(ca_file, || None)
+    }
+}
+
+/// The certificates in a PEM file from the AWS settings. Fails if there is none.
+pub fn read_ca_bundle(file: &Path) -> Result<Vec<CertificateDer<'static>>, EndpointError> {
+    read_certificates(file).map_err(|error| {
+        let source = format!("{} ({BUNDLE_VARIABLE} or {BUNDLE_SETTING})", file.display());
+        EndpointError::Ca(source, error.to_string())
+    })
+}
+
+fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Box<dyn Error>> {
+    let pem = hikyaku_text::read_pem(file)?;
+    let certificates = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>()?;
+    if certificates.is_empty() {
+        return Err("the file contains no certificates".into());
+    }
+    Ok(certificates)
+}
+
+/// A profile that cannot be read has no bundle. The search for credentials reports it.
+fn bundle_of(profile: Option<&str>) -> Option<String> {
+    Profile::selected(profile).ok()?.text(BUNDLE_SETTING)
+}
