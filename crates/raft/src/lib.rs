@@ -46,7 +46,7 @@ pub use group::{
 pub use hikyaku_storage::{DiskSpace, DiskState, LiveRun, ReadError, SpaceLevel};
 pub use machine::{DatedTime, Encoder, FollowerClock, GroupClock, Machine, MachineError};
 pub use members::view::{Members, Replica};
-pub use members::{MembersError, TransferError};
+pub use members::{MembersError, TransferError, VoterGoal};
 pub use node::RaftNode;
 pub use old_copy::salvage::salvage_as_stale;
 pub use recovery::Survivor;

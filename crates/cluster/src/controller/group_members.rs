@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hikyaku_raft::{Group, Machine};
+use hikyaku_raft::{Group, Machine, MembersError, VoterGoal};
 use tokio::time::{Instant, timeout_at};
 
 use crate::metadata::cluster_view::ClusterView;
@@ -53,7 +53,18 @@ impl ClusterView {
             barrier == Ok(Ok(()))
                 && replicas.is_some_and(|replicas| replicas.next_voters() == voters)
         };
-        let set = replica.set_voters_while(voters.clone(), deadline, is_wanted);
+        // This also brings the catalogue up to date.
+        if !is_wanted().await {
+            return Err(MembersError::Unconfirmed.to_string());
+        }
+        let replicas = self.catalogue.replicas(group_with_number(group));
+        let leaving = replicas.and_then(|replicas| replicas.leaving());
+        let leaving = leaving.map(|(replica, _)| replica.0);
+        let goal = VoterGoal {
+            voters: voters.clone(),
+            leaving: leaving.filter(|replica| voters.contains_key(replica)),
+        };
+        let set = replica.set_voters_while(goal, deadline, is_wanted);
         set.await.map_err(|error| error.to_string())
     }
 

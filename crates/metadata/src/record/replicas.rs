@@ -5,7 +5,8 @@
 //!
 //! - The move starts: the new replica is *joining*, the old one is *leaving* and still votes.
 //! - The new replica was opened empty, has caught up and votes: it is *promoted*. Only now may the
-//!   old one be taken out of the voters.
+//!   old one be taken out of the voters. Until then the group is in a joint membership, which has a
+//!   quorum without both of them.
 //! - The old replica no longer votes: it is *removed*, and its node drops its data. This waits while
 //!   most of the other voters are not alive, because without the old one they would be no majority.
 //! - A move that cannot finish is abandoned: a joining replica is *abandoned* and dropped without

@@ -25,19 +25,29 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use openraft::ChangeMembers;
+use openraft::EntryPayload;
 use openraft::errors::{ChangeMembershipError, ClientWriteError, RaftError};
-use openraft::raft::Precondition;
+use openraft::raft::{ClientWriteResponse, Precondition};
 use tokio::time::Instant;
 
-use crate::consensus::types::{Membership, Placement};
+use crate::consensus::types::{Membership, Placement, TypeConfig};
 use crate::group::{Group, GroupCore};
 use crate::machine::Machine;
-use crate::members::step::{Step, next_step};
+use crate::members::step::{Step, next_step, next_step_of_replacement};
 use crate::members::view::{Members, View};
 
 /// How often a change checks its progress.
 const LOOK: Duration = Duration::from_millis(20);
+
+/// The voters that a group is to have.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct VoterGoal {
+    /// The node of each replica id.
+    pub voters: BTreeMap<u64, u64>,
+    /// The voter that a newcomer replaces, and that the next change will remove. The group then keeps its quorum if
+    /// both of them fail.
+    pub leaving: Option<u64>,
+}
 
 /// Why leadership stays.
 #[derive(Debug, thiserror::Error, PartialEq, Eq)]
@@ -134,6 +144,10 @@ impl<M: Machine> Group<M> {
         goal: BTreeMap<u64, u64>,
         deadline: Instant,
     ) -> Result<(), MembersError> {
+        let goal = VoterGoal {
+            voters: goal,
+            leaving: None,
+        };
         self.set_voters_while(goal, deadline, || async { true })
             .await
     }
@@ -142,13 +156,14 @@ impl<M: Machine> Group<M> {
     /// since that call began, so an outdated goal cannot undo the steps of a later one.
     pub async fn set_voters_while<F: Future<Output = bool>>(
         &self,
-        goal: BTreeMap<u64, u64>,
+        goal: VoterGoal,
         deadline: Instant,
         is_wanted: impl Fn() -> F,
     ) -> Result<(), MembersError> {
         let change = Change {
             core: self.core(),
-            goal,
+            goal: goal.voters,
+            leaving: goal.leaving,
             deadline,
         };
         change.run(is_wanted).await
@@ -159,8 +174,13 @@ impl<M: Machine> Group<M> {
 struct Change<'a> {
     core: &'a Arc<GroupCore>,
     goal: BTreeMap<u64, u64>,
+    leaving: Option<u64>,
     deadline: Instant,
 }
+
+/// The result of writing a membership.
+type Written =
+    Result<ClientWriteResponse<TypeConfig>, RaftError<TypeConfig, ClientWriteError<TypeConfig>>>;
 
 impl Change<'_> {
     async fn run<F: Future<Output = bool>>(
@@ -169,19 +189,39 @@ impl Change<'_> {
     ) -> Result<(), MembersError> {
         loop {
             let view = self.look()?;
-            let step = next_step(&view, &self.goal).map_err(MembersError::Refused)?;
-            if matches!(step, Step::Propose(_)) && !is_wanted().await {
+            let step = match self.leaving {
+                Some(leaving) => next_step_of_replacement(&view, &self.goal, leaving),
+                None => next_step(&view, &self.goal),
+            };
+            let step = step.map_err(MembersError::Refused)?;
+            if matches!(step, Step::Propose(_) | Step::Join(_)) && !is_wanted().await {
                 return Err(MembersError::Unconfirmed);
             }
-            let waits_for = match step {
-                Step::Nothing => return Ok(()),
-                Step::Propose(changes) => match self.propose(&view, changes).await? {
-                    Proposed::Reached => return Ok(()),
-                    Proposed::Committed => continue,
-                    Proposed::NotNow => MembersError::Unknown,
-                },
-                Step::Settle => MembersError::Unknown,
-                Step::CatchUp { replica, behind } => MembersError::Lagging { replica, behind },
+            let raft = self.core.raft();
+            // Two that change the members at once must not undo each other's steps.
+            let unchanged = [Precondition::LastMembershipLogId {
+                last_membership_log_id: view.log_id,
+            }];
+            let progress = match step {
+                Step::Nothing => Progress::Reached,
+                Step::Propose(changes) => {
+                    let write = raft.change_membership_if(changes, false, unchanged);
+                    self.propose(write).await?
+                }
+                Step::Join(sets) => {
+                    let joint = self.membership_of(sets)?;
+                    let write = raft.append_membership(joint, EntryPayload::Blank, unchanged);
+                    self.propose(write).await?
+                }
+                Step::Settle => Progress::Waits(MembersError::Unknown),
+                Step::CatchUp { replica, behind } => {
+                    Progress::Waits(MembersError::Lagging { replica, behind })
+                }
+            };
+            let waits_for = match progress {
+                Progress::Reached => return Ok(()),
+                Progress::Committed => continue,
+                Progress::Waits(reason) => reason,
             };
             if Instant::now() >= self.deadline {
                 return Err(waits_for);
@@ -201,19 +241,20 @@ impl Change<'_> {
         Ok(view)
     }
 
+    /// A membership with these sets of voters, whose only members are those of the goal.
+    fn membership_of(&self, sets: Vec<BTreeSet<u64>>) -> Result<Membership, MembersError> {
+        let members = self.goal.iter();
+        let members = members.map(|(replica, node)| (*replica, Placement { node: *node }));
+        Membership::new(sets, members.collect::<BTreeMap<_, _>>())
+            .map_err(|error| MembersError::Refused(error.to_string()))
+    }
+
     async fn propose(
         &self,
-        view: &View,
-        changes: ChangeMembers<u64, Placement>,
-    ) -> Result<Proposed, MembersError> {
+        write: impl Future<Output = Written>,
+    ) -> Result<Progress, MembersError> {
         tracing::trace!(target: "crash_point", "membership_step_begun");
-        let raft = self.core.raft();
-        // Two that change the members at once must not undo each other's steps.
-        let unchanged = Precondition::LastMembershipLogId {
-            last_membership_log_id: view.log_id,
-        };
-        let change = raft.change_membership_if(changes, false, [unchanged]);
-        let Ok(outcome) = tokio::time::timeout_at(self.deadline, change).await else {
+        let Ok(outcome) = tokio::time::timeout_at(self.deadline, write).await else {
             return Err(MembersError::Unknown);
         };
         let error = match outcome {
@@ -222,10 +263,10 @@ impl Change<'_> {
                 let reached = now.is_some_and(|now| self.is_goal(now));
                 return Ok(if reached {
                     tracing::trace!(target: "crash_point", "membership_change_committed");
-                    Proposed::Reached
+                    Progress::Reached
                 } else {
                     tracing::trace!(target: "crash_point", "membership_step_committed");
-                    Proposed::Committed
+                    Progress::Committed
                 });
             }
             Err(RaftError::APIError(error)) => error,
@@ -240,7 +281,7 @@ impl Change<'_> {
             | ClientWriteError::ChangeMembershipError(
                 ChangeMembershipError::InProgress(_)
                 | ChangeMembershipError::UncommittedLeaderLog(_),
-            ) => Ok(Proposed::NotNow),
+            ) => Ok(Progress::Waits(MembersError::Unknown)),
             ClientWriteError::LogEntryDiscarded(_) => Err(MembersError::Unknown),
             ClientWriteError::ChangeMembershipError(
                 refusal @ (ChangeMembershipError::EmptyMembership(_)
@@ -262,11 +303,11 @@ impl Change<'_> {
     }
 }
 
-/// What came of a proposed step.
-enum Proposed {
+/// What came of a step.
+enum Progress {
     /// The goal.
     Reached,
     Committed,
-    /// It had no effect; later it may.
-    NotNow,
+    /// It had no effect; later it may. The error is for the caller if the deadline passes first.
+    Waits(MembersError),
 }

@@ -20,6 +20,47 @@ pub enum Step {
         behind: u64,
     },
     Propose(ChangeMembers<u64, Placement>),
+    /// Writes a joint membership of these sets of voters, and stays in it.
+    Join(Vec<BTreeSet<u64>>),
+}
+
+/// Like [`next_step`], for a goal whose voter `leaving` is removed by the next change.
+///
+/// A group of three that replaces a voter would have four in between. The old and the new voter often share a zone, and
+/// the other two would be no majority without that zone. So the group stops in the joint membership of the sets before
+/// and after the replacement. With three, five or seven voters, every majority of the goal is a quorum of that membership.
+pub fn next_step_of_replacement(
+    view: &View,
+    goal: &BTreeMap<u64, u64>,
+    leaving: u64,
+) -> Result<Step, String> {
+    let step = next_step(view, goal)?;
+    let wanted: BTreeSet<u64> = goal.keys().copied().collect();
+    let mut after = wanted.clone();
+    after.remove(&leaving);
+    let is_replacement = |before: &BTreeSet<u64>| {
+        before.contains(&leaving)
+            && before.is_subset(&wanted)
+            && before.len() == after.len()
+            && before.len() % 2 == 1
+            && before.len() > 1
+    };
+    Ok(match (&view.sets[..], step) {
+        ([before, begun], Step::Propose(_)) if is_replacement(before) && *begun == after => {
+            Step::Nothing
+        }
+        ([before], Step::Propose(changes)) if is_replacement(before) && sets_voters(&changes) => {
+            Step::Join(vec![before.clone(), after])
+        }
+        (_, step) => step,
+    })
+}
+
+fn sets_voters(changes: &ChangeMembers<u64, Placement>) -> bool {
+    match changes {
+        ChangeMembers::Batch(changes) => changes.iter().any(sets_voters),
+        changes => matches!(changes, ChangeMembers::ReplaceAllVoters(_)),
+    }
 }
 
 /// The step that leads from `view` towards `goal`, or why there is none.
@@ -176,6 +217,31 @@ mod tests {
         assert_eq!(step(&silent, &wanted), lags);
         let caught_up = learner(three(), 4, BEHIND_MAX);
         assert_eq!(step(&caught_up, &wanted), Step::Propose(replace(&wanted)));
+    }
+
+    #[test]
+    fn a_replacement_stops_in_a_joint_membership() {
+        let replace_first = |view: &View| next_step_of_replacement(view, &goal(&[1, 2, 3, 4]), 1);
+        assert_eq!(replace_first(&three()), Ok(step(&three(), &[1, 2, 3, 4])));
+        let behind = learner(three(), 4, BEHIND_MAX + 1);
+        assert!(matches!(replace_first(&behind), Ok(Step::CatchUp { .. })));
+
+        let mut view = learner(three(), 4, 0);
+        let sets = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([2, 3, 4])];
+        assert_eq!(replace_first(&view), Ok(Step::Join(sets.clone())));
+        view.sets = sets;
+        assert_eq!(replace_first(&view), Ok(Step::Nothing));
+        view.settled = false;
+        assert_eq!(replace_first(&view), Ok(Step::Settle));
+    }
+
+    /// A joint membership would need all three replicas.
+    #[test]
+    fn a_replacement_of_one_of_two_voters_passes_through_three() {
+        let mut view = three();
+        view.sets = vec![BTreeSet::from([1, 2])];
+        let step = next_step_of_replacement(&view, &goal(&[1, 2, 3]), 1);
+        assert_eq!(step, Ok(Step::Propose(replace(&[1, 2, 3]))));
     }
 
     #[test]

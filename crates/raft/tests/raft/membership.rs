@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use futures_util::future::join_all;
 use hikyaku_proto::node as wire;
-use hikyaku_raft::{Group, Machine, MembersError, ProposeError};
+use hikyaku_raft::{Group, Machine, MembersError, ProposeError, VoterGoal};
 use hikyaku_storage::{GroupId, SimDisk};
 use hikyaku_test_node::LinkState;
 use prost::Message;
@@ -170,6 +170,35 @@ async fn voters_are_added_and_removed_under_load_and_nothing_is_lost() {
     let index = group.watch_applied().borrow().index;
     change_voters(&group, &three).await;
     assert_eq!(group.watch_applied().borrow().index, index);
+}
+
+/// The old and the new voter are usually in the same zone.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_replacement_survives_the_loss_of_both_the_old_and_the_new_voter() {
+    let five = Five::new().await;
+    let (old, group) = five.leader().await;
+    let goal = VoterGoal {
+        voters: on_nodes(&[1, 2, 3, 4]),
+        leaving: Some(old),
+    };
+    let set = group.set_voters_while(goal, soon(), || async { true });
+    set.await.unwrap();
+    assert_eq!(voters(&group), [1, 2, 3, 4]);
+
+    five.setup.set_links(old, LinkState::Drops);
+    five.setup.set_links(4, LinkState::Drops);
+
+    let others = (1..=3).filter(|node| *node != old);
+    let serving = || {
+        let mut groups = others.clone().map(|node| five.group(node));
+        groups.find(|group| group.leadership().serving)
+    };
+    until("another leads", || serving().is_some()).await;
+    let leader = serving().unwrap();
+    add(leader, 1).await.unwrap();
+    let after: Vec<u64> = others.clone().chain([4]).collect();
+    change_voters(leader, &after).await;
+    assert_eq!(voters(leader), after);
 }
 
 /// The sets of voters that the log of a node holds, in their order.
