@@ -49,7 +49,7 @@ pub use batch::{
 };
 pub use codec::DecodeError;
 pub use command::head::{
-    HoldHead, decode_head, encode_dated_head, encode_head, encode_head_of, encode_head_with_level,
+    Commands, HoldHead, decode_head, encode_dated_head, encode_head, encode_head_with_level,
     encode_hold_head, encode_step_head, is_dated_head,
 };
 pub use command::{

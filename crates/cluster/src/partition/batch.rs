@@ -2,8 +2,8 @@
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use hikyaku_queue::{
-    Command, FormatLevel, HeldTime, HoldHead, Operation, SHORT_DELAY_MAX_MS, encode_dated_head,
-    encode_head, encode_head_of, encode_head_with_level, encode_hold_head, encode_step_head,
+    Command, Commands, FormatLevel, HeldTime, HoldHead, Operation, SHORT_DELAY_MAX_MS,
+    encode_dated_head, encode_head, encode_head_with_level, encode_hold_head, encode_step_head,
 };
 use hikyaku_raft::SHARED_BODY_BYTES;
 
@@ -46,17 +46,6 @@ pub struct EntryTime {
     pub sets_held: Option<(HeldTime, FormatLevel)>,
 }
 
-impl EntryTime {
-    /// Whether the entry needs only its log time and its unchanged commands.
-    fn is_plain(&self) -> bool {
-        self.day_margin_ms == 0
-            && !self.sets_day
-            && self.sets_level.is_none()
-            && self.step_at_level.is_none()
-            && self.sets_held.is_none()
-    }
-}
-
 /// The delays of an operation's messages that end by the time of day, in ms.
 pub fn long_delays(operation: &mut Operation) -> impl Iterator<Item = &mut u64> {
     let (sent, delivered): (&mut [_], &mut [_]) = match operation {
@@ -88,10 +77,9 @@ impl Batch {
                 _ => bodies.extend(stamp_all(&call.bodies, sent_at_ms)),
             }
         }
-        let head = if time.is_plain() {
-            encode_head_of(time.now_ms, calls.iter().map(|call| &call.command))
-        } else {
-            encode_head_with_settings(&calls, time)
+        let head = match time.day_margin_ms {
+            0 => head_of(calls.iter().map(|call| &call.command), time),
+            margin_ms => head_of(&with_longer_delays(&calls, margin_ms), time),
         };
         let head = head.into();
         Self {
@@ -102,14 +90,19 @@ impl Batch {
     }
 }
 
-/// The head of an entry that changes the partition's clocks or level, or the delays of its commands.
-fn encode_head_with_settings(calls: &[Call], time: EntryTime) -> Vec<u8> {
+/// Copies of the calls' commands, with a margin added to each long delay.
+fn with_longer_delays(calls: &[Call], margin_ms: u64) -> Vec<Command> {
     let mut commands: Vec<Command> = calls.iter().map(|call| call.command.clone()).collect();
     for command in &mut commands {
         for delay_ms in long_delays(&mut command.operation) {
-            *delay_ms = delay_ms.saturating_add(time.day_margin_ms);
+            *delay_ms = delay_ms.saturating_add(margin_ms);
         }
     }
+    commands
+}
+
+/// Encodes the head in the oldest version that has what the entry changes.
+fn head_of<'a>(commands: impl Commands<'a>, time: EntryTime) -> Vec<u8> {
     if let Some((held, level)) = time.sets_held {
         let head = HoldHead {
             now: time.now_ms,
@@ -118,15 +111,15 @@ fn encode_head_with_settings(calls: &[Call], time: EntryTime) -> Vec<u8> {
             level,
             held,
         };
-        encode_hold_head(head, &commands)
+        encode_hold_head(head, commands)
     } else if let Some(level) = time.step_at_level {
-        encode_step_head(time.now_ms, time.day_offset_ms, level, &commands)
+        encode_step_head(time.now_ms, time.day_offset_ms, level, commands)
     } else if let Some(level) = time.sets_level {
-        encode_head_with_level(time.now_ms, time.day_offset_ms, level, &commands)
+        encode_head_with_level(time.now_ms, time.day_offset_ms, level, commands)
     } else if time.sets_day {
-        encode_dated_head(time.now_ms, time.day_offset_ms, &commands)
+        encode_dated_head(time.now_ms, time.day_offset_ms, commands)
     } else {
-        encode_head(time.now_ms, &commands)
+        encode_head(time.now_ms, commands)
     }
 }
 

@@ -25,21 +25,24 @@ const STEP_HEAD_VERSION: u8 = 4;
 /// Adds two fields after the commands: whether the wall clocks stepped, and the held time.
 const HOLD_HEAD_VERSION: u8 = 5;
 
+/// The commands of an entry: a slice, or an iterator over parts of other values.
+pub trait Commands<'a>:
+    IntoIterator<Item = &'a Command, IntoIter: ExactSizeIterator + Clone>
+{
+}
+
+impl<'a, T> Commands<'a> for T where
+    T: IntoIterator<Item = &'a Command, IntoIter: ExactSizeIterator + Clone>
+{
+}
+
 /// Encodes the head of an entry: format version, log time and commands. The caller appends the
 /// bodies, one per [`SendMessage`](crate::SendMessage), in order.
 ///
 /// # Panics
 /// If the log time is beyond [`LATEST_LOG_TIME`] or there are more messages than an entry can name.
 /// Such a head in the log would be refused by every replica for ever.
-pub fn encode_head(now: u64, commands: &[Command]) -> Vec<u8> {
-    encode_head_of(now, commands.iter())
-}
-
-/// Like [`encode_head`], for commands that are parts of other values.
-pub fn encode_head_of<'a>(
-    now: u64,
-    commands: impl ExactSizeIterator<Item = &'a Command> + Clone,
-) -> Vec<u8> {
+pub fn encode_head<'a>(now: u64, commands: impl Commands<'a>) -> Vec<u8> {
     write_head(HEAD_VERSION, now, None, None, commands).finish()
 }
 
@@ -48,26 +51,19 @@ pub fn encode_head_of<'a>(
 ///
 /// # Panics
 /// As [`encode_head`].
-pub fn encode_dated_head(now: u64, day_offset_ms: i64, commands: &[Command]) -> Vec<u8> {
-    write_head(
-        DATED_HEAD_VERSION,
-        now,
-        Some(day_offset_ms),
-        None,
-        commands.iter(),
-    )
-    .finish()
+pub fn encode_dated_head<'a>(now: u64, day_offset_ms: i64, commands: impl Commands<'a>) -> Vec<u8> {
+    write_head(DATED_HEAD_VERSION, now, Some(day_offset_ms), None, commands).finish()
 }
 
 /// Like [`encode_dated_head`], and raises the partition's format level, starting with these commands.
 ///
 /// # Panics
 /// As [`encode_head`], and if partitions of this release cannot store the level.
-pub fn encode_head_with_level(
+pub fn encode_head_with_level<'a>(
     now: u64,
     day_offset_ms: i64,
     level: FormatLevel,
-    commands: &[Command],
+    commands: impl Commands<'a>,
 ) -> Vec<u8> {
     assert!(
         level.supports(Feature::PartitionLevel) && level <= FormatLevel::LATEST,
@@ -78,7 +74,7 @@ pub fn encode_head_with_level(
         now,
         Some(day_offset_ms),
         Some(level),
-        commands.iter(),
+        commands,
     )
     .finish()
 }
@@ -87,11 +83,11 @@ pub fn encode_head_with_level(
 ///
 /// # Panics
 /// As [`encode_head`], and if the level lacks [`Feature::ClockSteps`].
-pub fn encode_step_head(
+pub fn encode_step_head<'a>(
     now: u64,
     day_offset_ms: i64,
     level: FormatLevel,
-    commands: &[Command],
+    commands: impl Commands<'a>,
 ) -> Vec<u8> {
     assert!(
         level.supports(Feature::ClockSteps) && level <= FormatLevel::LATEST,
@@ -102,7 +98,7 @@ pub fn encode_step_head(
         now,
         Some(day_offset_ms),
         Some(level),
-        commands.iter(),
+        commands,
     )
     .finish()
 }
@@ -126,7 +122,7 @@ pub struct HoldHead {
 ///
 /// # Panics
 /// As [`encode_head`], and if the level lacks [`Feature::HeldOutages`].
-pub fn encode_hold_head(head: HoldHead, commands: &[Command]) -> Vec<u8> {
+pub fn encode_hold_head<'a>(head: HoldHead, commands: impl Commands<'a>) -> Vec<u8> {
     assert!(
         head.level.supports(Feature::HeldOutages) && head.level <= FormatLevel::LATEST,
         "every replica can read the head"
@@ -136,7 +132,7 @@ pub fn encode_hold_head(head: HoldHead, commands: &[Command]) -> Vec<u8> {
         head.now,
         Some(head.day_offset_ms),
         Some(head.level),
-        commands.iter(),
+        commands,
     );
     writer.flag(head.is_step);
     head.held.write(&mut writer);
@@ -148,8 +144,9 @@ fn write_head<'a>(
     now: u64,
     day_offset_ms: Option<i64>,
     level: Option<FormatLevel>,
-    commands: impl ExactSizeIterator<Item = &'a Command> + Clone,
+    commands: impl Commands<'a>,
 ) -> Writer {
+    let commands = commands.into_iter();
     assert!(
         now <= LATEST_LOG_TIME,
         "the partition's clock stays below the latest log time"
