@@ -14,6 +14,9 @@ use opentelemetry::{Context, KeyValue, global};
 /// The span attribute with the tenant that a span counts for while it waits for the collector.
 pub const TENANT: &str = "hikyaku.tenant";
 
+/// The attribute of a delivery's span with the owner of the topic, bus or schedule group.
+pub const SOURCE_TENANT: &str = "hikyaku.source.tenant";
+
 /// Who records the spans, as collectors show it.
 const SCOPE: &str = "hikyaku";
 

@@ -141,7 +141,7 @@ impl PostSpan {
     }
 }
 
-/// A span counts for the receiver, like the work of its delivery. `source` is `None` once it is deleted.
+/// `source` is `None` once it is deleted.
 fn delivery_attributes(
     source: Option<&QueueRecord>,
     receiver: TenantId,
@@ -163,7 +163,7 @@ fn delivery_attributes(
         attributes.extend([
             KeyValue::new("messaging.system", system),
             KeyValue::new("messaging.destination.name", name.to_owned()),
-            KeyValue::new("hikyaku.source.tenant", source.tenant.to_string()),
+            KeyValue::new(trace::SOURCE_TENANT, source.tenant.to_string()),
         ]);
     }
     attributes

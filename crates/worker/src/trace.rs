@@ -26,13 +26,19 @@ struct EnvelopeAttribute<'a> {
     value: &'a str,
 }
 
-/// The first valid one of the attribute `traceparent`, that attribute in an SNS envelope, and `AWSTraceHeader`.
+/// The first valid one of the attribute `traceparent`, that attribute in an SNS envelope, and a sampled `AWSTraceHeader`.
+///
+/// Lambda adds an unsampled X-Ray header to the requests of functions that nobody traces. Passing it on would stop the
+/// service's own tracing.
 pub(crate) fn producer_of(message: &Message) -> Option<TraceContext> {
     let attribute = message.message_attributes.get(TRACEPARENT);
     attribute
         .and_then(|attribute| TraceContext::from_traceparent(attribute.string_value.as_deref()?))
         .or_else(|| in_envelope(&message.body))
-        .or_else(|| TraceContext::from_xray(message.attribute("AWSTraceHeader")?))
+        .or_else(|| {
+            let xray = TraceContext::from_xray(message.attribute("AWSTraceHeader")?)?;
+            xray.is_sampled.then_some(xray)
+        })
 }
 
 fn in_envelope(body: &str) -> Option<TraceContext> {
@@ -79,6 +85,12 @@ mod tests {
             .attributes
             .insert("AWSTraceHeader".to_owned(), xray.to_owned());
         producer_of(&message).map(|producer| producer.to_string())
+    }
+
+    #[test]
+    fn an_unsampled_xray_header_is_not_passed_on() {
+        let unsampled = XRAY.replace("Sampled=1", "Sampled=0");
+        assert_eq!(header("x", String::new(), &unsampled), None);
     }
 
     #[test]

@@ -2,8 +2,10 @@
 //!
 //! Clients decide which of their requests and messages are traced. So that one cannot crowd out the others, a tenant may
 //! have only as many spans waiting as there is free room. Spans without a tenant count as those of one more tenant.
+//! So do a publisher's deliveries to other tenants: the publisher samples them and the subscribers multiply them, so neither
+//! may use up the other's room.
 
-use hikyaku_cluster::trace::TENANT;
+use hikyaku_cluster::trace::{SOURCE_TENANT, TENANT};
 use hikyaku_prometheus::write_metrics;
 use hikyaku_tasks::Mutex;
 use opentelemetry::Context;
@@ -31,16 +33,29 @@ pub(super) struct Counts {
 struct Waiting {
     total: usize,
     /// Has no zeros.
-    by_tenant: BTreeMap<Account, usize>,
+    by_account: BTreeMap<Account, usize>,
 }
 
-/// The number of a tenant's account; `None` for spans without a tenant.
-type Account = Option<u64>;
+/// Whose room a span takes.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum Account {
+    WithoutTenant,
+    Tenant(u64),
+    /// The deliveries of this tenant's messages to other tenants.
+    DeliveriesFrom(u64),
+}
 
 fn account_of(span: &SpanData) -> Account {
-    let mut attributes = span.attributes.iter();
-    let tenant = attributes.find(|attribute| attribute.key.as_str() == TENANT)?;
-    tenant.value.as_str().parse().ok()
+    let tenant_in = |key: &str| {
+        let mut attributes = span.attributes.iter();
+        let attribute = attributes.find(|attribute| attribute.key.as_str() == key)?;
+        attribute.value.as_str().parse().ok()
+    };
+    match (tenant_in(TENANT), tenant_in(SOURCE_TENANT)) {
+        (Some(tenant), Some(source)) if source != tenant => Account::DeliveriesFrom(source),
+        (Some(tenant), _) => Account::Tenant(tenant),
+        (None, _) => Account::WithoutTenant,
+    }
 }
 
 impl Counts {
@@ -56,11 +71,11 @@ impl Counts {
     /// Counts a span as waiting, if there is room for it.
     fn admit(&self, account: Account) -> bool {
         let mut waiting = self.waiting.lock();
-        let own = waiting.by_tenant.get(&account).copied().unwrap_or(0);
+        let own = waiting.by_account.get(&account).copied().unwrap_or(0);
         if own >= self.most_waiting - waiting.total {
             return false;
         }
-        waiting.by_tenant.insert(account, own + 1);
+        waiting.by_account.insert(account, own + 1);
         waiting.total += 1;
         true
     }
@@ -69,10 +84,10 @@ impl Counts {
         let mut waiting = self.waiting.lock();
         waiting.total -= accounts.len();
         for account in accounts {
-            let own = waiting.by_tenant.get_mut(account);
+            let own = waiting.by_account.get_mut(account);
             *own.expect("an exported span was admitted") -= 1;
         }
-        waiting.by_tenant.retain(|_, own| *own > 0);
+        waiting.by_account.retain(|_, own| *own > 0);
     }
 
     fn drop_spans(&self, count: usize, reason: &dyn std::fmt::Display) {
@@ -212,7 +227,7 @@ mod tests {
         assert_eq!(dropped(), 3);
         provider.force_flush().unwrap_err();
         assert_eq!(dropped(), ROOM as u64 + 3);
-        assert!(counts.waiting.lock().by_tenant.is_empty());
+        assert!(counts.waiting.lock().by_account.is_empty());
         drop(tracer.start("there is room again"));
         assert_eq!(dropped(), ROOM as u64 + 3);
     }
@@ -228,7 +243,28 @@ mod tests {
                     .set_attribute(KeyValue::new(TENANT, tenant));
             }
         }
-        let shares = BTreeMap::from([(Some(1), ROOM), (Some(2), ROOM / 2), (Some(3), ROOM / 4)]);
-        assert_eq!(counts.waiting.lock().by_tenant, shares);
+        let shares = BTreeMap::from([
+            (Account::Tenant(1), ROOM),
+            (Account::Tenant(2), ROOM / 2),
+            (Account::Tenant(3), ROOM / 4),
+        ]);
+        assert_eq!(counts.waiting.lock().by_account, shares);
+    }
+
+    #[test]
+    fn deliveries_to_another_tenant_leave_room_for_both_tenants() {
+        let (provider, counts) = provider();
+        let tracer = provider.tracer("test");
+        for _ in 0..10 * ROOM {
+            let mut delivery = tracer.start("deliver to queue");
+            delivery.set_attribute(KeyValue::new(SOURCE_TENANT, "000000000001"));
+            delivery.set_attribute(KeyValue::new(TENANT, "000000000002"));
+        }
+        let dropped = counts.dropped.load(Ordering::Relaxed);
+        for tenant in ["000000000001", "000000000002"] {
+            let mut request = tracer.start("SendMessage");
+            request.set_attribute(KeyValue::new(TENANT, tenant));
+        }
+        assert_eq!(counts.dropped.load(Ordering::Relaxed), dropped);
     }
 }
