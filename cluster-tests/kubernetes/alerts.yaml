@@ -80,6 +80,32 @@ tests:
             exp_annotations: {summary: "q has no leader for 2 of its partitions: their queues are unavailable"}
       - {alertname: HikyakuErrors, eval_time: 20m, exp_alerts: []}
 
+  - name: a partition has no leader, and the quorum comes and goes every minute
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_nodes{namespace="n", release="q", component="node", pod="q-0"}', values: 3x10}
+      - {series: 'hikyaku_ready{namespace="n", release="q", component="node", pod="q-0"}', values: 1x10}
+      - {series: 'hikyaku_ready{namespace="n", release="q", component="node", pod="q-1"}', values: 1 0 1 0 1 0 1 0 1 0 1}
+      - {series: 'hikyaku_raft_leader{namespace="n", release="q", pod="q-0", partition="7"}', values: 0x10}
+    alert_rule_test:
+      - alertname: HikyakuPartitionWithoutLeader
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: critical, namespace: n, release: q}
+            exp_annotations: {summary: "q has no leader for 1 of its partitions: their queues are unavailable"}
+
+  - name: a queue that metrics.queues names has an old message, but is not among those of /metrics/queues
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_oldest_message_age_seconds{namespace="n", release="q", pod="q-0", tenant="2", queue="orders"}', values: 90000x20}
+      - {series: 'hikyaku_queue_oldest_message_age_seconds{namespace="n", release="q", pod="q-0", tenant="1", queue="jobs"}', values: 0x20}
+    alert_rule_test:
+      - alertname: HikyakuOldMessages
+        eval_time: 20m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: q, tenant: "2", queue: orders}
+            exp_annotations: {summary: Queue orders of tenant 2 has a message that has been waiting for 1d 1h 0m 0s}
+
   - name: a dead letter is old, and later a message of another queue
     interval: 1m
     input_series:

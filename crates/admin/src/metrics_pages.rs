@@ -214,6 +214,32 @@ fn rows(node: &Node, filter: &Filter, labels: impl Fn(TenantId, &str) -> Vec<Str
     rows
 }
 
+/// The labels of a queue or tenant, of which the first is the tenant's id, and its messages.
+type Row<'a> = (&'a Vec<String>, &'a Waiting);
+
+/// The rows with the most messages first, and otherwise in the order of their labels.
+fn by_size(rows: &Rows) -> Vec<Row<'_>> {
+    let mut rows: Vec<_> = rows.iter().collect();
+    rows.sort_by_key(|(_, waiting)| Reverse(waiting.messages()));
+    rows
+}
+
+/// The oldest row of each tenant first, then the second oldest of each, so that no tenant can hide another. Rows without
+/// an age come last.
+fn by_age(rows: &Rows) -> Vec<Row<'_>> {
+    let mut rows = by_size(rows);
+    rows.sort_by_key(|(_, waiting)| Reverse(waiting.oldest_ms));
+    let mut rows_of_tenant: BTreeMap<&String, usize> = BTreeMap::new();
+    let mut ranked = Vec::with_capacity(rows.len());
+    for (labels, waiting) in rows {
+        let rank = rows_of_tenant.entry(&labels[0]).or_default();
+        *rank += 1;
+        ranked.push(((waiting.oldest_ms == 0, *rank), (labels, waiting)));
+    }
+    ranked.sort_by_key(|(rank, _)| *rank);
+    ranked.into_iter().map(|(_, row)| row).collect()
+}
+
 /// Writes the `top` rows of each family, and the sum of all others.
 fn page(prefix: &str, names: &[&str], rows: &Rows, top: usize) -> String {
     let labelled = |labels: &[String]| {
@@ -221,10 +247,7 @@ fn page(prefix: &str, names: &[&str], rows: &Rows, top: usize) -> String {
         let labels = labels.map(|(name, value)| format!("{name}=\"{}\"", escaped(value)));
         labels.collect::<Vec<_>>().join(",")
     };
-    let first_by = |rank: fn(&Waiting) -> u64| {
-        let mut rows: Vec<_> = rows.iter().collect();
-        // The sort is stable: rows of equal rank stay in the order of their labels.
-        rows.sort_by_key(|(_, waiting)| Reverse((rank(waiting), waiting.messages())));
+    let first_of = |rows: Vec<Row<'_>>| {
         let (first, others) = rows.split_at(top.min(rows.len()));
         let first = first
             .iter()
@@ -243,12 +266,12 @@ fn page(prefix: &str, names: &[&str], rows: &Rows, top: usize) -> String {
         let series = rows.iter().map(|(labels, waiting)| (labels, show(waiting)));
         write_family(&mut page, ("gauge", &name, help), series);
     };
-    let largest = first_by(Waiting::messages);
+    let largest = first_of(by_size(rows));
     for family in SIZES {
         write(family, &largest);
     }
     // Otherwise one old message in a small queue would hide the ages of all others in `_other`.
-    write(AGE, &first_by(|waiting| waiting.oldest_ms));
+    write(AGE, &first_of(by_age(rows)));
     page
 }
 
@@ -307,6 +330,27 @@ mod tests {
             [
                 r#"q_oldest_message_age_seconds{tenant="000000000000",queue="dead-letters"} 90.000"#,
                 r#"q_oldest_message_age_seconds{tenant="_other",queue="_other"} 1.500"#,
+            ]
+        );
+    }
+
+    #[test]
+    fn the_old_queues_of_one_tenant_do_not_hide_the_age_of_another() {
+        let mut rows = rows(&[("a", 9_000), ("b", 8_000), ("c", 7_000)]);
+        let newer = Waiting {
+            oldest_ms: 1_000,
+            ..Waiting::default()
+        };
+        rows.insert(vec!["000000000001".to_owned(), "orders".to_owned()], newer);
+
+        let page = page("q", &["tenant", "queue"], &rows, 2);
+
+        assert_eq!(
+            lines(&page, "q_oldest_message_age_seconds{"),
+            [
+                r#"q_oldest_message_age_seconds{tenant="000000000000",queue="a"} 9.000"#,
+                r#"q_oldest_message_age_seconds{tenant="000000000001",queue="orders"} 1.000"#,
+                r#"q_oldest_message_age_seconds{tenant="_other",queue="_other"} 8.000"#,
             ]
         );
     }

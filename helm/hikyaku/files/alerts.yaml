@@ -79,12 +79,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "{{ $labels.release }} cannot fetch the keys of an issuer"
-      # An outage raises one critical alert. Rules run in order, so this one sees HikyakuQuorumLost as soon as that is pending.
+      # An outage raises one critical alert. This one waits a minute longer than HikyakuQuorumLost, which then suppresses it.
       - alert: HikyakuPartitionWithoutLeader
         expr: |
           count by (namespace, release) (max by (namespace, release, partition) (hikyaku_raft_leader) == 0)
-          unless on (namespace, release) ALERTS{alertname="HikyakuQuorumLost"}
-        for: 1m
+          unless on (namespace, release) ALERTS{alertname="HikyakuQuorumLost", alertstate="firing"}
+        for: 2m
         labels: {severity: critical}
         annotations:
           summary: "{{ $labels.release }} has no leader for {{ $value }} of its partitions: their queues are unavailable"
@@ -204,7 +204,8 @@ groups:
         expr: |
           max by (namespace, release, tenant, queue) (
             hikyaku_queue_oldest_message_age_seconds
-            or on (namespace, release, pod) hikyaku_oldest_message_age_seconds) > 86400
+            or on (namespace, release, pod) hikyaku_oldest_message_age_seconds
+            or hikyaku_oldest_message_age_seconds{queue!="_other"}) > 86400
         for: 10m
         labels: {severity: warning}
         annotations:
