@@ -8,7 +8,7 @@ use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_client::{Trust, read_ca_bundle};
+use hikyaku_client::read_ca_bundle;
 use hikyaku_net::malformed_proxy_variables;
 use object_store::aws::{AmazonS3Builder, AmazonS3ConfigKey, Checksum};
 use object_store::local::LocalFileSystem;
@@ -124,9 +124,12 @@ impl Location {
                          expected http://[USER:PASSWORD@]HOST[:PORT], with percent-encoded credentials"
                     ));
                 }
-                let builder = s3_builder(std::env::vars_os().filter_map(|(name, value)| {
+                let environment = std::env::vars_os().filter_map(|(name, value)| {
                     Some((name.into_string().ok()?, value.into_string().ok()?))
-                }))?;
+                });
+                let mut variables = aws_variables(environment);
+                let builder = s3_builder(&mut variables)?;
+                let authorities = authorities(&variables, &builder)?;
                 // It fails only if a provider is installed already.
                 rustls::crypto::ring::default_provider()
                     .install_default()
@@ -138,10 +141,7 @@ impl Location {
                 let store = builder
                     .with_bucket_name(bucket)
                     .with_retry(no_retries)
-                    .with_http_connector(RetryingConnector {
-                        note,
-                        authorities: authorities()?,
-                    })
+                    .with_http_connector(RetryingConnector { note, authorities })
                     .build()?;
                 Ok(Arc::new(PrefixStore::new(store, prefix.clone())))
             }
@@ -149,22 +149,39 @@ impl Location {
     }
 }
 
-/// The CA bundle of the AWS settings.
-fn authorities() -> Result<Vec<Certificate>> {
-    let Trust::SystemAnd(file) = Trust::configured(None, None) else {
+/// The certificates of `AWS_CA_BUNDLE`. A store without TLS needs none, so a missing file does not stop it.
+fn authorities(variables: &Variables, builder: &AmazonS3Builder) -> Result<Vec<Certificate>> {
+    let is_plain = endpoint_of(builder).is_some_and(|url| url.starts_with("http://"));
+    let Some(file) = variables.get("AWS_CA_BUNDLE") else {
         return Ok(Vec::new());
     };
-    let bundle = read_ca_bundle(&file).map_err(|error| BackupError::Store(error.to_string()))?;
+    let bundle = match read_ca_bundle(file.as_ref()) {
+        Ok(bundle) => bundle,
+        Err(_) if is_plain => Vec::new(),
+        Err(error) => return Err(BackupError::Store(error.to_string())),
+    };
     let certificates = bundle.iter().map(|der| Ok(Certificate::from_der(der)?));
     certificates.collect()
 }
 
-/// Configures the library from the environment, and from the profile for what that lacks.
-fn s3_builder(environment: impl Iterator<Item = (String, String)>) -> Result<AmazonS3Builder> {
-    let mut variables = aws_variables(environment);
-    let has_credentials = has_credentials(&configure(&variables)?, &variables);
-    let key = profile::apply(&mut variables, has_credentials)?;
-    complete(&variables, key)
+/// Configures the library from the variables. If they have no credentials, the profile's settings are added to them.
+fn s3_builder(variables: &mut Variables) -> Result<AmazonS3Builder> {
+    let builder = configure(variables)?;
+    let has = |key| builder.get_config_value(&key).is_some();
+    // Half a key is a mistake, which the key of a profile must not hide.
+    let has_part_of_key =
+        has(AmazonS3ConfigKey::AccessKeyId) || has(AmazonS3ConfigKey::SecretAccessKey);
+    if has_part_of_key || has_credentials(&builder, variables) {
+        return complete(variables, None);
+    }
+    let key = profile::apply(variables)?;
+    configure(variables).map_err(profile::invalid)?;
+    complete(variables, key)
+}
+
+fn endpoint_of(builder: &AmazonS3Builder) -> Option<String> {
+    let endpoint = builder.get_config_value(&AmazonS3ConfigKey::S3Endpoint);
+    endpoint.or_else(|| builder.get_config_value(&AmazonS3ConfigKey::Endpoint))
 }
 
 fn aws_variables(environment: impl Iterator<Item = (String, String)>) -> Variables {
@@ -231,8 +248,7 @@ fn complete(variables: &Variables, key: Option<ProfileKey>) -> Result<AmazonS3Bu
                 .to_owned(),
         ));
     }
-    let endpoint = builder.get_config_value(&Key::S3Endpoint);
-    match endpoint.or_else(|| builder.get_config_value(&Key::Endpoint)) {
+    match endpoint_of(&builder) {
         Some(url) if url.starts_with("http://") => Ok(builder.with_allow_http(true)),
         Some(url) if !url.starts_with("https://") => Err(BackupError::Store(
             "AWS_ENDPOINT_URL must begin with https:// or http://".to_owned(),

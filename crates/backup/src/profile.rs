@@ -1,14 +1,16 @@
 //! The settings of an AWS profile, as the variables and credentials that the S3 library takes.
 //!
-//! Variables precede the profile. If they hold credentials, the default profile is not read at all: it usually describes
-//! another account, and must not redirect backups.
+//! Variables precede the profile. If they hold credentials, no profile is read at all: the profile then describes another
+//! account, often the cluster itself, and must not redirect backups.
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::path::Path;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, SystemTime};
 
 use futures_util::future::BoxFuture;
+use hikyaku_client::check_token_for_amazon;
 use hikyaku_client::profile::{AccessKey, Profile};
 use object_store::CredentialProvider;
 use object_store::aws::AwsCredential;
@@ -18,7 +20,8 @@ use crate::error::{BackupError, Result};
 use crate::transport::PATIENCE;
 
 /// Variables, and the settings that stand in for them.
-const SETTINGS: [(&str, &str); 2] = [
+const SETTINGS: [(&str, &str); 3] = [
+    ("AWS_CA_BUNDLE", "ca_bundle"),
     ("AWS_DEFAULT_REGION", "region"),
     (
         "AWS_REQUEST_CHECKSUM_CALCULATION",
@@ -30,6 +33,9 @@ const IDENTITY_SETTINGS: [(&str, &str); 3] = [
     ("AWS_ROLE_ARN", "role_arn"),
     ("AWS_ROLE_SESSION_NAME", "role_session_name"),
 ];
+
+/// The variables from which the library takes the store's URL.
+const ENDPOINT_VARIABLES: [&str; 3] = ["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL", "AWS_ENDPOINT"];
 
 /// A key is renewed this long before it expires, because a retry keeps its signature.
 const RENEWAL_MARGIN: Duration = PATIENCE;
@@ -44,27 +50,27 @@ pub(crate) struct ProfileKey {
     current: Arc<Mutex<AccessKey>>,
 }
 
-/// Adds the profile's settings to `variables`. Returns its key, unless `has_credentials` or it has a web identity.
-pub(crate) fn apply(
-    variables: &mut Variables,
-    has_credentials: bool,
-) -> Result<Option<ProfileKey>> {
+/// Adds the profile's settings to `variables`, which have no credentials. Returns its key, unless it has a web identity.
+pub(crate) fn apply(variables: &mut Variables) -> Result<Option<ProfileKey>> {
     let named = variables.get("AWS_PROFILE").map(String::as_str);
-    let profile = match named {
-        None if has_credentials => Profile::default(),
-        named => Profile::read(named).map_err(invalid)?,
-    };
+    let profile = Profile::read(named).map_err(invalid)?;
     add_settings(variables, &profile, &SETTINGS);
     let s3 = profile.endpoint("s3", |name| variables.get(name).cloned());
     let sts = profile.endpoint("sts", |name| variables.get(name).cloned());
-    variables.remove("AWS_ENDPOINT_URL");
-    replace(variables, "AWS_ENDPOINT_URL_S3", s3.map_err(invalid)?);
-    if has_credentials {
-        return Ok(None);
+    if !ENDPOINT_VARIABLES
+        .iter()
+        .any(|name| variables.contains_key(*name))
+    {
+        replace(variables, "AWS_ENDPOINT_URL_S3", s3.map_err(invalid)?);
     }
     if profile.text("web_identity_token_file").is_some() {
         add_settings(variables, &profile, &IDENTITY_SETTINGS);
-        replace(variables, "AWS_ENDPOINT_URL_STS", sts.map_err(invalid)?);
+        let sts = sts.map_err(invalid)?;
+        if sts.is_none() {
+            check_token_for_amazon(Path::new(&variables["AWS_WEB_IDENTITY_TOKEN_FILE"]))
+                .map_err(invalid)?;
+        }
+        replace(variables, "AWS_ENDPOINT_URL_STS", sts);
         return Ok(None);
     }
     Ok(load(&profile)?.map(|key| ProfileKey {
@@ -98,7 +104,7 @@ fn load(profile: &Profile) -> Result<Option<AccessKey>> {
     Ok(Some(key))
 }
 
-fn invalid(cause: impl fmt::Display) -> BackupError {
+pub(crate) fn invalid(cause: impl fmt::Display) -> BackupError {
     BackupError::Store(format!("cannot use the AWS profile: {cause:#}"))
 }
 

@@ -89,6 +89,9 @@ pub fn run(options: Options) -> Result<(), BenchError> {
     let is_json = options.json;
     let random = RandomState::new().build_hasher().finish();
     let plan = Plan::new(options, random)?;
+    if plan.options.endpoint.is_none() {
+        note(&format!("using the endpoint {}", plan.connector.sqs_url()));
+    }
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()?;

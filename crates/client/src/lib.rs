@@ -33,3 +33,4 @@ pub use policy::queue_policy;
 pub use session::{CredentialSource, Sessions};
 pub use signer::HashedBody;
 pub use trust::{Trust, read_ca_bundle};
+pub use web_identity::check_token_for_amazon;

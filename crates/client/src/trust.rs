@@ -6,6 +6,7 @@
 use crate::profile::{Profile, variable};
 use hikyaku_net::tls::system_roots;
 use hikyaku_net::{Endpoint, EndpointError};
+use rustls::RootCertStore;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use std::error::Error;
@@ -23,6 +24,13 @@ pub enum Trust {
     Only(PathBuf),
     /// The system's, and those in this PEM file.
     SystemAnd(PathBuf),
+    /// Only those in a PEM file and in the bundle of the AWS settings.
+    FileAndBundle {
+        /// The PEM file.
+        file: PathBuf,
+        /// The bundle.
+        bundle: PathBuf,
+    },
 }
 
 impl Trust {
@@ -36,6 +44,16 @@ impl Trust {
     pub fn of_profile(ca_file: Option<&Path>, profile: &str) -> Self {
         let bundle = || bundle_of(Some(profile)).or_else(|| variable(BUNDLE_VARIABLE));
         Self::choose(ca_file, bundle)
+    }
+
+    /// Also trusts a CA file that was not chosen for this server. It replaces the system's CAs, but not a bundle.
+    #[must_use]
+    pub fn with_ambient_file(self, file: PathBuf) -> Self {
+        match self {
+            Self::System => Self::Only(file),
+            Self::SystemAnd(bundle) => Self::FileAndBundle { file, bundle },
+            chosen @ (Self::Only(_) | Self::FileAndBundle { .. }) => chosen,
+        }
     }
 
     fn choose(ca_file: Option<&Path>, bundle: impl FnOnce() -> Option<String>) -> Self {
@@ -53,6 +71,15 @@ impl Trust {
             Self::SystemAnd(file) => Endpoint::with_roots(url, || {
                 let mut roots = system_roots();
                 roots.add_parsable_certificates(read_ca_bundle(file)?);
+                Ok(roots)
+            }),
+            Self::FileAndBundle { file, bundle } => Endpoint::with_roots(url, || {
+                let certificates = read_certificates(file).map_err(|error| {
+                    EndpointError::Ca(file.display().to_string(), error.to_string())
+                })?;
+                let mut roots = RootCertStore::empty();
+                roots.add_parsable_certificates(certificates);
+                roots.add_parsable_certificates(read_ca_bundle(bundle)?);
                 Ok(roots)
             }),
         }
@@ -76,9 +103,11 @@ pub fn read_ca_bundle(file: &Path) -> Result<Vec<CertificateDer<'static>>, Endpo
 
 fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Box<dyn Error>> {
     let pem = hikyaku_text::read_pem(file)?;
-    let certificates = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>()?;
+    let mut certificates = CertificateDer::pem_slice_iter(&pem).collect::<Result<Vec<_>, _>>()?;
+    // Bundles often contain old certificates that cannot be parsed.
+    certificates.retain(|certificate| RootCertStore::empty().add(certificate.clone()).is_ok());
     if certificates.is_empty() {
-        return Err("the file contains no certificates".into());
+        return Err("the file contains no valid certificates".into());
     }
     Ok(certificates)
 }

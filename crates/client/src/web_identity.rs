@@ -4,7 +4,7 @@
 //! own audience, and no other server gets those.
 
 use std::fs::File;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime};
 
@@ -55,22 +55,35 @@ pub(crate) struct WebIdentity {
 )]
 pub(crate) struct ForeignToken(String);
 
+/// Fails unless the token in this file is meant for Amazon's STS.
+pub fn check_token_for_amazon(token_file: &Path) -> anyhow::Result<()> {
+    ensure!(
+        is_for_amazon(&read_token(token_file)?),
+        ForeignToken("Amazon's STS".to_owned())
+    );
+    Ok(())
+}
+
+fn read_token(path: &Path) -> anyhow::Result<Zeroizing<String>> {
+    let text = File::open(path).and_then(read_text_from);
+    let text = text.with_context(|| format!("cannot read the web identity token {path:?}"))?;
+    let token = text.trim();
+    ensure!(
+        !token.is_empty(),
+        "the web identity token {path:?} is empty"
+    );
+    Ok(Zeroizing::new(token.to_owned()))
+}
+
 impl WebIdentity {
     /// Reads the token anew, because its issuer replaces the file.
     pub(crate) fn token(&self) -> anyhow::Result<Zeroizing<String>> {
-        let path = &self.token_file;
-        let text = File::open(path).and_then(read_text_from);
-        let text = text.with_context(|| format!("cannot read the web identity token {path:?}"))?;
-        let token = text.trim();
+        let token = read_token(&self.token_file)?;
         ensure!(
-            !token.is_empty(),
-            "the web identity token {path:?} is empty"
-        );
-        ensure!(
-            self.is_configured || is_for_amazon(token) == is_amazon(&self.sts_url),
+            self.is_configured || is_for_amazon(&token) == is_amazon(&self.sts_url),
             ForeignToken(self.sts_url.clone())
         );
-        Ok(Zeroizing::new(token.to_owned()))
+        Ok(token)
     }
 
     /// Makes one attempt. Returns the session's key and its lifetime.

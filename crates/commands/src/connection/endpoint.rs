@@ -2,6 +2,7 @@
 
 use super::admin::RefusedAction;
 use super::context::Context as Chosen;
+use super::defaults::ADMIN_CA_FILE;
 use super::port::connection_fault;
 use super::retry::RetryPolicy;
 use crate::output::progress::Progress;
@@ -288,9 +289,15 @@ pub fn credentials(chosen: &Chosen, url: &str) -> anyhow::Result<Loaded> {
     )
 }
 
-/// The CAs to trust at an endpoint.
+/// The CAs to trust at an endpoint. The admin port often has another CA, so its variable does not hide `AWS_CA_BUNDLE`.
 pub fn trust(chosen: &Chosen) -> Trust {
-    Trust::configured(chosen.ca_file.as_deref(), chosen.profile.as_deref())
+    let profile = chosen.profile.as_deref();
+    match &chosen.ca_file {
+        Some(file) if std::env::var_os(ADMIN_CA_FILE).is_some_and(|value| value == *file) => {
+            Trust::configured(None, profile).with_ambient_file(file.clone())
+        }
+        file => Trust::configured(file.as_deref(), profile),
+    }
 }
 
 /// What to say of a URL that answers something else.

@@ -143,6 +143,22 @@ fn the_flag_precedes_the_variable_which_precedes_the_profile() {
 }
 
 #[test]
+fn the_variable_of_the_admin_port_s_authority_does_not_hide_the_bundle() {
+    let server = PrivateServer::start();
+    let other = Files::new("127.0.0.1", 4000);
+    let right = server.files.path("ca");
+    let wrong = other.path("ca");
+    let line = format!("queue list --endpoint-url {}", server.url);
+    for (admin, bundle) in [(&wrong, &right), (&right, &wrong)] {
+        let variables = [
+            ("HIKYAKU_ADMIN_CA_FILE", &**admin),
+            ("AWS_CA_BUNDLE", &**bundle),
+        ];
+        assert_exit(&run(&line, &variables), 0, &[]);
+    }
+}
+
+#[test]
 fn a_bundle_adds_to_the_system_s_authorities() {
     let server = PrivateServer::start();
     let other = Files::new("127.0.0.1", 4000);
@@ -219,11 +235,28 @@ fn variables_precede_the_profile_for_bench_and_backups() {
 }
 
 #[test]
-fn the_default_profile_does_not_change_backups_with_keys_in_variables() {
-    let variables = [KEY[0], KEY[1], ("AWS_ENDPOINT_URL", "URL")];
-    let config = "[default]\nregion=eu-north-1";
-    let sent = headers("backup list s3://bucket", config, &variables);
-    assert!(sent.contains("/us-east-1/"), "{sent}");
+fn no_profile_changes_backups_with_keys_in_variables() {
+    let settings = "region=eu-north-1\nendpoint_url=http://127.0.0.1:1\nca_bundle=/nonexistent";
+    let config = format!("[default]\n{settings}\n[profile queues]\n{settings}");
+    for profile in ["", "queues", "absent"] {
+        let variables = [
+            KEY[0],
+            KEY[1],
+            ("AWS_ENDPOINT", "URL"),
+            ("AWS_PROFILE", profile),
+            ("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", "true"),
+        ];
+        let sent = headers("backup list s3://bucket", &config, &variables);
+        assert!(sent.contains("/us-east-1/"), "{sent}");
+    }
+}
+
+#[test]
+fn the_key_of_a_profile_does_not_replace_half_a_key_of_backups() {
+    let config = format!("[default]\n{PROFILE_KEY}");
+    let variables = [KEY[0], ("AWS_ENDPOINT_URL", "http://127.0.0.1:1")];
+    let output = with_config("backup list s3://bucket", &config, &variables);
+    assert!(output.notes.contains("no S3 credentials"), "{output:?}");
 }
 
 #[test]
