@@ -190,10 +190,17 @@ fn silence(survey: &wire::Survey, node: &wire::Node) -> Option<String> {
     let others = survey.nodes.iter().filter(|other| other.node != node.node);
     let mut others = others.filter(|other| keeps_replicas(other));
     let has_room = others.clone().count() >= wanted_replicas(survey);
+    let is_zone_silent = !node.zone.is_empty()
+        && !others
+            .clone()
+            .any(|other| other.answers && other.zone == node.zone);
     let advice = if others.any(|other| other.answers && other.address == *address) {
         "a new node has its address; to complete the replacement now,"
     } else if node.replicas == 0 {
         "it holds no replicas; if it is permanently lost,"
+    } else if has_room && is_zone_silent {
+        "start it; its whole zone is unreachable, so its replicas are not rebuilt where that would give another zone a \
+         quorum; if it is permanently lost, first start a replacement in its zone or a new one, then"
     } else if has_room {
         "start it (if it lost its volume, it rejoins as a new node); if it is permanently lost,"
     } else {
@@ -358,6 +365,19 @@ mod tests {
         assert!(advice(&survey).contains("permanently lost, run `hikyaku node decommission"));
         survey.nodes[3].address = "node-3:1".to_owned();
         assert!(advice(&survey).contains("a new node has its address"));
+    }
+
+    #[test]
+    fn says_why_the_replicas_of_a_silent_zone_are_not_rebuilt() {
+        let mut survey = healthy();
+        survey.nodes.push(node(4, NodeState::Active));
+        for (node, zone) in survey.nodes.iter_mut().zip(["a", "b", "c", "a"]) {
+            node.zone = zone.to_owned();
+        }
+        survey.nodes[2].answers = false;
+        assert!(problems(&survey).concat().contains("not rebuilt"));
+        survey.nodes[3].zone = "c".to_owned();
+        assert!(!problems(&survey).concat().contains("not rebuilt"));
     }
 
     #[test]

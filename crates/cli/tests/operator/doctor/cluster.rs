@@ -164,6 +164,8 @@ fn missing_zones_are_a_warning() {
     let pods = ".q-nodes.default.svc.cluster.local";
     assert!(doctor(pods, [""; 3]).contains("warning: no node has a zone"));
     assert!(doctor("", ["a", "", "b"]).contains("set cluster.zone on q-2:1"));
+    assert!(doctor("", ["a", "a", "b"]).contains("one zone holds the quorum"));
+    assert!(!doctor("", ["a"; 3]).contains("zone"));
     assert!(!doctor(pods, ["a", "b", "c"]).contains("zone"));
     assert!(!doctor("", [""; 3]).contains("zone"));
 }
