@@ -267,13 +267,15 @@ def check_warnings(directory: Path) -> None:
 
     backup = {"enabled": True, "volumeClaim": "backups", "sealingKeyChecksum": "0" * 64}
     own_key: Object = {"auth": {"sealingKeySecret": "own"}}
-    safe = notes(own_key | webhook("https://example.com/a@b"))
+    key_in_file: Object = {"config": {"auth.keys": ["000000000000:AKIDSHOP:@/keys/shop"]}}
+    safe = notes(own_key | key_in_file | webhook("https://example.com/a@b"))
     assert "authenticates a cluster member" in safe
     for warning, values in (
         ("cannot be decrypted", {}),
         ("sign for any host", {"tls": {"clients": {"enabled": True}}}),
         ("brings it back", {"tls": {"peersSecret": "own"}}),
         ("deletes the backups", {"backup": backup}),
+        ("contains a secret", {"config": {"auth.keys": ["000000000000:AKIDSHOP:secret"]}}),
         ("contains credentials", webhook("https://user:password@example.com/")),
     ):
         assert warning in notes(values) and warning not in safe, warning
