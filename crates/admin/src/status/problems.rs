@@ -198,7 +198,7 @@ fn silence(survey: &wire::Survey, node: &wire::Node) -> Option<String> {
         "a new node has its address; to complete the replacement now,"
     } else if node.replicas == 0 {
         "it holds no replicas; if it is permanently lost,"
-    } else if has_room && is_zone_silent {
+    } else if has_room && is_zone_silent && keeps_replicas(node) {
         "start it; its whole zone is unreachable, so its replicas are not rebuilt where that would give another zone a \
          quorum; if it is permanently lost, first start a replacement in its zone or a new one, then"
     } else if has_room {

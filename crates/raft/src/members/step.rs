@@ -29,6 +29,9 @@ pub enum Step {
 /// A group of three that replaces a voter would have four in between. The old and the new voter often share a zone, and
 /// the other two would be no majority without that zone. So the group stops in the joint membership of the sets before
 /// and after the replacement. With three, five or seven voters, every majority of the goal is a quorum of that membership.
+///
+/// The former voters are written last, because a leader before 0.31.0 leaves a joint membership through its last set. It
+/// would otherwise remove `leaving`, and then wait for ever to add it again if it is dead.
 pub fn next_step_of_replacement(
     view: &View,
     goal: &BTreeMap<u64, u64>,
@@ -46,11 +49,11 @@ pub fn next_step_of_replacement(
             && before.len() > 1
     };
     Ok(match (&view.sets[..], step) {
-        ([before, begun], Step::Propose(_)) if is_replacement(before) && *begun == after => {
+        ([begun, before], Step::Propose(_)) if is_replacement(before) && *begun == after => {
             Step::Nothing
         }
         ([before], Step::Propose(changes)) if is_replacement(before) && sets_voters(&changes) => {
-            Step::Join(vec![before.clone(), after])
+            Step::Join(vec![after, before.clone()])
         }
         (_, step) => step,
     })
@@ -67,12 +70,10 @@ fn sets_voters(changes: &ChangeMembers<u64, Placement>) -> bool {
 pub fn next_step(view: &View, goal: &BTreeMap<u64, u64>) -> Result<Step, String> {
     check(view, goal)?;
     let wanted: BTreeSet<u64> = goal.keys().copied().collect();
-    let begun = view.sets.last().cloned().unwrap_or_default();
-    let voters = if view.sets.contains(&wanted) {
-        &wanted
-    } else {
-        &begun
-    };
+    // A wanted voter that is removed on the way must be added again, which takes for ever if it is dead.
+    let closeness = |set: &&BTreeSet<u64>| (**set == wanted, set.intersection(&wanted).count());
+    let closest = view.sets.iter().max_by_key(closeness);
+    let voters = &closest.cloned().unwrap_or_default();
     if voters.is_disjoint(&wanted) {
         return Err(format!(
             "the change would remove all current voters {voters:?}"
@@ -82,7 +83,7 @@ pub fn next_step(view: &View, goal: &BTreeMap<u64, u64>) -> Result<Step, String>
         return Ok(Step::Settle);
     }
     if view.sets.len() > 1 {
-        // Forward to what was begun, or back, if either is the goal; else forward first.
+        // Leaves the joint membership through the set that is closest to the goal, or else through the last one.
         let voters = ChangeMembers::ReplaceAllVoters(voters.clone());
         return Ok(Step::Propose(voters));
     }
@@ -227,12 +228,27 @@ mod tests {
         assert!(matches!(replace_first(&behind), Ok(Step::CatchUp { .. })));
 
         let mut view = learner(three(), 4, 0);
-        let sets = vec![BTreeSet::from([1, 2, 3]), BTreeSet::from([2, 3, 4])];
+        let sets = vec![BTreeSet::from([2, 3, 4]), BTreeSet::from([1, 2, 3])];
         assert_eq!(replace_first(&view), Ok(Step::Join(sets.clone())));
         view.sets = sets;
         assert_eq!(replace_first(&view), Ok(Step::Nothing));
         view.settled = false;
         assert_eq!(replace_first(&view), Ok(Step::Settle));
+    }
+
+    /// Voter 4 replaces voter 1, and voter 2 is damaged meanwhile.
+    #[test]
+    fn an_interrupted_replacement_removes_no_voter_that_may_be_dead_and_is_still_wanted() {
+        let mut view = learner(three(), 4, 0);
+        let joint = next_step_of_replacement(&view, &goal(&[1, 2, 3, 4]), 1);
+        let Ok(Step::Join(sets)) = joint else {
+            panic!("{joint:?}");
+        };
+        view.sets = sets;
+        let before_promotion = next_step_of_replacement(&view, &goal(&[1, 3, 4]), 1);
+        assert_eq!(before_promotion, Ok(Step::Propose(replace(&[1, 2, 3]))));
+        assert_eq!(step(&view, &[3, 4]), Step::Propose(replace(&[2, 3, 4])));
+        assert_eq!(step(&view, &[1, 3]), Step::Propose(replace(&[1, 2, 3])));
     }
 
     /// A joint membership would need all three replicas.
@@ -300,6 +316,6 @@ mod tests {
         refused(BTreeMap::from([(1, 10), (2, 21)]));
         let mut joint = three();
         joint.sets.push(BTreeSet::from([3, 4]));
-        next_step(&joint, &goal(&[1, 2])).expect_err("none of those begun would stay");
+        next_step(&joint, &goal(&[5, 6])).expect_err("no voter of either set would stay");
     }
 }

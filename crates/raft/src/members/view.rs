@@ -50,7 +50,7 @@ impl Replica {
 #[derive(Clone, Debug, Default)]
 pub struct View {
     pub log_id: Option<LogId>,
-    /// One set of voters, or two while they change: those before and those after.
+    /// One set of voters, or two while they change.
     pub sets: Vec<BTreeSet<u64>>,
     pub nodes: BTreeMap<u64, u64>,
     /// It is committed.
@@ -193,7 +193,7 @@ impl View {
         preference: impl Fn(u64) -> P,
     ) -> Option<u64> {
         let members = self.members();
-        // Of two sets, the one that stays.
+        // Of two sets, the last: the one that stays, unless a replacement has yet to be confirmed.
         let voters = self.sets.last()?.iter();
         voters
             .filter(|replica| **replica != own)

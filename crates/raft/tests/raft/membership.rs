@@ -199,6 +199,10 @@ async fn a_replacement_survives_the_loss_of_both_the_old_and_the_new_voter() {
     let after: Vec<u64> = others.clone().chain([4]).collect();
     change_voters(leader, &after).await;
     assert_eq!(voters(leader), after);
+    let remaining = others.clone().next().unwrap();
+    let written = written_voters(&five.members[remaining as usize - 1]);
+    let joint = vec![after.clone(), vec![1, 2, 3]];
+    assert!(written.ends_with(&[joint, vec![after]]), "{written:?}");
 }
 
 /// The sets of voters that the log of a node holds, in their order.

@@ -36,6 +36,7 @@ fn check_quorums(survey: &wire::Survey, nodes: &[&wire::Node], report: &mut Repo
     let has_quorum_in_one_zone = |group: &&wire::Group| {
         let replicas = group.replicas.iter();
         let placed: Vec<&String> = replicas
+            .filter(|replica| matches!(replica.role(), wire::Role::Voter | wire::Role::Leaving))
             .filter_map(|replica| zone_of.get(&replica.node).copied())
             .collect();
         let count_in = |zone: &String| placed.iter().filter(|other| **other == zone).count();
