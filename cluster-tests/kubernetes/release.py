@@ -278,8 +278,9 @@ def check_default_command() -> None:
     """Runs the pulled image as a container engine would without arguments."""
     config = json.loads(run("skopeo", "inspect", "--config", "dir:pulled-amd64"))["config"]
     Path("root-amd64/dev").mkdir()
-    Path("root-amd64/dev/urandom").touch()
-    run("mount", "--bind", "/dev/urandom", "root-amd64/dev/urandom")
+    for device in ("/dev/random", "/dev/urandom"):
+        Path(f"root-amd64{device}").touch()
+        run("mount", "--bind", device, f"root-amd64{device}")
     # The low limit causes another warning, which must not come first.
     container = ["prlimit", "--nofile=4096", "chroot", f"--userspec={config['User']}", "root-amd64"]
     log = Path("image.log")
