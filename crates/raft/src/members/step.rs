@@ -70,7 +70,7 @@ fn sets_voters(changes: &ChangeMembers<u64, Placement>) -> bool {
 pub fn next_step(view: &View, goal: &BTreeMap<u64, u64>) -> Result<Step, String> {
     check(view, goal)?;
     let wanted: BTreeSet<u64> = goal.keys().copied().collect();
-    // A wanted voter that is removed on the way must be added again, which takes for ever if it is dead.
+    // A wanted voter that is removed on the way must be added again, which waits while it is dead. So few are removed.
     let closeness = |set: &&BTreeSet<u64>| (**set == wanted, set.intersection(&wanted).count());
     let closest = view.sets.iter().max_by_key(closeness);
     let voters = &closest.cloned().unwrap_or_default();
@@ -238,7 +238,7 @@ mod tests {
 
     /// Voter 4 replaces voter 1, and voter 2 is damaged meanwhile.
     #[test]
-    fn an_interrupted_replacement_removes_no_voter_that_may_be_dead_and_is_still_wanted() {
+    fn an_interrupted_replacement_keeps_the_old_voter_until_the_new_one_is_promoted() {
         let mut view = learner(three(), 4, 0);
         let joint = next_step_of_replacement(&view, &goal(&[1, 2, 3, 4]), 1);
         let Ok(Step::Join(sets)) = joint else {

@@ -193,13 +193,21 @@ impl View {
         preference: impl Fn(u64) -> P,
     ) -> Option<u64> {
         let members = self.members();
-        // Of two sets, the last: the one that stays, unless a replacement has yet to be confirmed.
-        let voters = self.sets.last()?.iter();
+        // Of two sets, either may remain, so a voter of both is preferred.
+        let may_leave = |replica: u64| !self.sets.iter().all(|set| set.contains(&replica));
+        let voters = members.voters.iter();
         voters
-            .filter(|replica| **replica != own)
-            .filter_map(|replica| members.voters.get(replica).map(|seen| (seen, *replica)))
+            .filter(|(replica, _)| **replica != own)
+            .map(|(replica, seen)| (seen, *replica))
             .filter(|(seen, _)| seen.is_caught_up() || (wait_for_preferred && seen.heard))
-            .min_by_key(|(seen, replica)| (Reverse(preference(seen.node)), seen.behind, *replica))
+            .min_by_key(|(seen, replica)| {
+                (
+                    Reverse(preference(seen.node)),
+                    may_leave(*replica),
+                    seen.behind,
+                    *replica,
+                )
+            })
             .filter(|(seen, _)| seen.is_caught_up())
             .map(|(_, replica)| replica)
     }
@@ -249,6 +257,18 @@ mod tests {
         view.heard.insert(2);
         view.behind.clear();
         assert_eq!(successor(&view), None);
+    }
+
+    #[test]
+    fn any_voter_of_a_joint_membership_can_succeed_but_one_of_both_sets_is_preferred() {
+        let mut view = three();
+        view.nodes.insert(4, 40);
+        view.behind.insert(4, 0);
+        view.heard.insert(4);
+        view.sets.insert(0, BTreeSet::from([1, 3, 4]));
+        assert_eq!(view.best_successor(1, false, |_| ()), Some(3));
+        view.heard.retain(|replica| [1, 4].contains(replica));
+        assert_eq!(view.best_successor(1, false, |_| ()), Some(4));
     }
 
     #[test]
