@@ -9,7 +9,7 @@ import sys
 import time
 from abc import ABC, abstractmethod
 from collections.abc import Generator
-from contextlib import ExitStack
+from contextlib import ExitStack, closing
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -101,6 +101,17 @@ class Cluster(ABC):
             process = self.stack.enter_context(spawn(command, output, environment | preload, self.directory))
         self.servers.append(Server(process, log, counter))
 
+    def flushes(self) -> list[int]:
+        """How often each node has flushed."""
+        return [server.flushes() for server in self.servers[:NODES]]
+
+
+def reported_flushes(port: int) -> int:
+    with closing(http.client.HTTPConnection("127.0.0.1", port, timeout=30)) as connection:
+        connection.request("GET", "/metrics")
+        lines = connection.getresponse().read().decode().splitlines()
+    return sum(int(line.split()[-1]) for line in lines if line.startswith("hikyaku_log_syncs_total "))
+
 
 class Hikyaku(Cluster):
     name = "Hikyaku"
@@ -130,6 +141,13 @@ class Hikyaku(Cluster):
         time.sleep(LEADER_BALANCING_SECONDS)
         build = json.loads(self.administer("version", "--output", "json"))
         return f"{build['version']} (commit `{build['commit'] or 'unknown'}`)"
+
+    def flushes(self) -> list[int]:
+        """A static binary ignores flushes.c, so its own count is used, unless flushes.c has to delay the flushes."""
+        counted = super().flushes()
+        if any(counted) or self.flush_delay_ms:
+            return counted
+        return [reported_flushes(port) for port in self.node_ports]
 
     def advertised_ports(self, peer_ports: list[int]) -> list[int]:
         """The ports through which other servers reach these ports of the nodes."""

@@ -13,7 +13,7 @@ from pathlib import Path
 from statistics import median
 from typing import Any
 
-from clusters import NODES, Cluster
+from clusters import Cluster
 from loads import LOADS, Load
 from processes import BenchmarkError
 
@@ -81,7 +81,7 @@ def describe_machine(work: Path) -> str:
 
 def read_counters(cluster: Cluster) -> Counters:
     cpu_seconds = sum(server.cpu_seconds() for server in cluster.servers)
-    return Counters(time.monotonic(), cpu_seconds, [server.flushes() for server in cluster.servers[:NODES]])
+    return Counters(time.monotonic(), cpu_seconds, cluster.flushes())
 
 
 def memory_mib(cluster: Cluster) -> float:
