@@ -77,7 +77,7 @@ nodes:
   updateStrategy: RollingUpdate
   updatePartition: 0
   minReadySeconds: 10
-  # Before an upgrade, run a hook that waits until nodes before 0.16.0 can stop without costing a quorum. If null, it runs when Helm finds such nodes;
+  # Before an upgrade, run a hook that waits until the nodes of early releases can stop without costing a quorum. If null, it runs when Helm finds such nodes;
   # true also runs it where the chart cannot look for them, as with Argo CD.
   checkUpgrade: null
   # Startup probe timeout: how long a node may take to load its volume before it is restarted.

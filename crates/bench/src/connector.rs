@@ -10,7 +10,7 @@ use hikyaku_client::{
 };
 
 use crate::options::Options;
-use crate::plan::PlanError;
+use crate::plan_error::PlanError;
 
 /// Where `hikyaku dev` listens.
 const DEFAULT_ENDPOINT: &str = "http://127.0.0.1:9324";

@@ -33,6 +33,7 @@ mod meter;
 mod options;
 mod pace;
 mod plan;
+mod plan_error;
 mod producer;
 mod report;
 mod run;
@@ -42,5 +43,5 @@ mod topic;
 mod wire;
 
 pub use options::Options;
-pub use plan::PlanError;
+pub use plan_error::PlanError;
 pub use run::{BenchError, run};

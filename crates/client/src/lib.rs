@@ -6,6 +6,7 @@ mod amazon;
 mod api;
 mod batch;
 mod client;
+mod configured_trust;
 mod credential_process;
 mod credentials;
 pub mod endpoints;

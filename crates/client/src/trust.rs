@@ -3,7 +3,6 @@
 //! A CA bundle from the AWS settings adds to the system's CAs, although it replaces them in the AWS SDKs: one environment
 //! often serves both a cluster with a private CA and AWS, as when backing up to S3.
 
-use crate::profile::{Profile, variable};
 use hikyaku_net::tls::system_roots;
 use hikyaku_net::{Endpoint, EndpointError};
 use rustls::RootCertStore;
@@ -12,8 +11,8 @@ use rustls::pki_types::pem::PemObject;
 use std::error::Error;
 use std::path::{Path, PathBuf};
 
-const BUNDLE_VARIABLE: &str = "AWS_CA_BUNDLE";
-const BUNDLE_SETTING: &str = "ca_bundle";
+pub(crate) const BUNDLE_VARIABLE: &str = "AWS_CA_BUNDLE";
+pub(crate) const BUNDLE_SETTING: &str = "ca_bundle";
 
 /// The CAs that may have signed a server's certificate.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -34,18 +33,6 @@ pub enum Trust {
 }
 
 impl Trust {
-    /// The first of `ca_file`, `AWS_CA_BUNDLE` and the profile's `ca_bundle`. `profile` defaults to `AWS_PROFILE`.
-    pub fn configured(ca_file: Option<&Path>, profile: Option<&str>) -> Self {
-        let bundle = || variable(BUNDLE_VARIABLE).or_else(|| bundle_of(profile));
-        Self::choose(ca_file, bundle)
-    }
-
-    /// The same for a profile that overrides the environment.
-    pub fn of_profile(ca_file: Option<&Path>, profile: &str) -> Self {
-        let bundle = || bundle_of(Some(profile)).or_else(|| variable(BUNDLE_VARIABLE));
-        Self::choose(ca_file, bundle)
-    }
-
     /// Also trusts a CA file that was not chosen for this server. It replaces the system's CAs, but not a bundle.
     #[must_use]
     pub fn with_ambient_file(self, file: PathBuf) -> Self {
@@ -56,7 +43,8 @@ impl Trust {
         }
     }
 
-    fn choose(ca_file: Option<&Path>, bundle: impl FnOnce() -> Option<String>) -> Self {
+    /// `ca_file`, or else the bundle.
+    pub(crate) fn choose(ca_file: Option<&Path>, bundle: impl FnOnce() -> Option<String>) -> Self {
         match ca_file {
             Some(file) => Self::Only(file.to_owned()),
             None => bundle().map_or(Self::System, |file| Self::SystemAnd(file.into())),
@@ -110,9 +98,4 @@ fn read_certificates(file: &Path) -> Result<Vec<CertificateDer<'static>>, Box<dy
         return Err("the file contains no valid certificates".into());
     }
     Ok(certificates)
-}
-
-/// A profile that cannot be read has no bundle. The search for credentials reports it.
-fn bundle_of(profile: Option<&str>) -> Option<String> {
-    Profile::selected(profile).ok()?.text(BUNDLE_SETTING)
 }

@@ -189,7 +189,8 @@ impl Pipeline<'_> {
         let outcome = served.unwrap_or_else(|error| self.reject(target, error));
         self.meter(&outcome, begun);
         if let Some(span) = span {
-            trace::finish(&span, outcome.action, outcome.error, &outcome.response);
+            let action = outcome.action.map(ActionId::traced);
+            trace::finish(&span, action, outcome.error, &outcome.response);
         }
         self.end_turn(outcome.error).await;
         outcome.response

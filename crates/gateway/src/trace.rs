@@ -2,18 +2,26 @@
 //! Bodies, receipt handles and credentials are in no span.
 
 use hikyaku_cluster::{Entropy, trace};
-use hikyaku_delivery::trace::{EVENTBRIDGE, SNS};
 use hikyaku_metadata::TenantId;
 use hikyaku_trace_context::{TRACEPARENT, TraceContext};
 use http::HeaderMap;
 use opentelemetry::trace::{SpanKind, Status, TraceContextExt};
 use opentelemetry::{Context, KeyValue};
 
+use crate::action_label::ActionLabel;
 use crate::http::connection::Response;
-use crate::services::{ActionId, ServiceId};
 
 /// The name of a span whose request names no action.
 const UNKNOWN: &str = "unknown";
+
+/// How the span of a request names its action.
+pub(crate) struct TracedAction {
+    pub(crate) label: ActionLabel,
+    /// The attribute `rpc.service`, as the AWS SDKs name the service.
+    pub(crate) service: &'static str,
+    /// The attribute `messaging.system`, if the service has messages.
+    pub(crate) system: Option<&'static str>,
+}
 
 /// Begins the span of a request that is to be traced. Its client decides that, if it says so; of all others a part is
 /// traced, `ratio`.
@@ -42,17 +50,6 @@ pub(crate) fn name_destination(destination: Option<&str>) {
     });
 }
 
-/// The attribute `rpc.service`, as the AWS SDKs name the service, and `messaging.system` if it has messages.
-fn service_names(service: ServiceId) -> (&'static str, Option<&'static str>) {
-    match service {
-        ServiceId::Sqs => ("SQS", Some("aws_sqs")),
-        ServiceId::Sns => ("SNS", Some(SNS)),
-        ServiceId::Events => ("EventBridge", Some(EVENTBRIDGE)),
-        ServiceId::Scheduler => ("Scheduler", None),
-        ServiceId::Sts => ("STS", None),
-    }
-}
-
 /// Adds the number of messages of a batch, or of those that were received.
 pub(crate) fn count_messages(count: usize) {
     trace::describe(|| vec![KeyValue::new("messaging.batch.message_count", count as i64)]);
@@ -61,14 +58,17 @@ pub(crate) fn count_messages(count: usize) {
 /// Names the span after its action, and adds how the request was answered.
 pub(crate) fn finish(
     span: &Context,
-    action: Option<ActionId>,
+    action: Option<TracedAction>,
     error: Option<&'static str>,
     response: &Response,
 ) {
     let span = span.span();
-    if let Some(action) = action {
-        let (service, system) = service_names(action.service);
-        let action = action.label();
+    if let Some(TracedAction {
+        label: action,
+        service,
+        system,
+    }) = action
+    {
         span.update_name(action.name);
         // The label of an action can have its service as a prefix.
         let name = action

@@ -13,7 +13,7 @@ use crate::endpoint::Protocol;
 use crate::envelope::{self, Members, Signature, Signer};
 use crate::message::Message;
 use crate::policy::SERVICE_PRINCIPAL;
-use crate::webhook::{NOTIFICATION, WebhookRequest};
+use crate::webhook::{NOTIFICATION, WebhookRequest, text_attribute};
 
 const VERSION: u8 = 1;
 
@@ -390,6 +390,17 @@ impl WebhookRequest<'_> {
         };
         let publication = Publication::of_raw_request(self, buffered_at_ms);
         using(&publication.for_dead_letter_queue(recipient, id, false))
+    }
+}
+
+impl WebhookRequest<'_> {
+    /// Passes the value of a published message attribute to `read`. Characters that JSON escapes may be escaped.
+    pub fn read_attribute<T>(&self, name: &str, read: impl FnOnce(&str) -> Option<T>) -> Option<T> {
+        if !self.is_raw {
+            return read(envelope::escaped_attribute(&self.body, name)?);
+        }
+        let publication = Publication::decode(self.publication.as_deref()?)?;
+        read(text_attribute(publication.stored_message(), name)?)
     }
 }
 

@@ -9,9 +9,7 @@ use std::borrow::Cow;
 use hikyaku_sqs::message::attributes::{AttributeValue, MessageAttribute, MessageAttributes};
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 
-use crate::envelope::escaped_attribute;
 use crate::policy::SERVICE_PRINCIPAL;
-use crate::publication::Publication;
 
 /// The `Type` of a published message.
 pub(crate) const NOTIFICATION: &str = "Notification";
@@ -64,15 +62,6 @@ impl<'a> WebhookRequest<'a> {
             headers.push(("x-amz-sns-rawdelivery", "true".to_owned()));
         }
         headers
-    }
-
-    /// Passes the value of a published message attribute to `read`. Characters that JSON escapes may be escaped.
-    pub fn read_attribute<T>(&self, name: &str, read: impl FnOnce(&str) -> Option<T>) -> Option<T> {
-        if !self.is_raw {
-            return read(escaped_attribute(&self.body, name)?);
-        }
-        let publication = Publication::decode(self.publication.as_deref()?)?;
-        read(text_attribute(publication.stored_message(), name)?)
     }
 
     /// Its body as a message of a queue, with this id.

@@ -15,10 +15,12 @@ use std::future::Future;
 use hikyaku_aws::action::{ActionTable, ApiAction};
 use hikyaku_aws::protocol::Protocol;
 use hikyaku_aws::protocol::query::Form;
+use hikyaku_delivery::trace::{EVENTBRIDGE, SNS};
 
 use crate::action_label::ActionLabel;
 use crate::audit::Audited;
 use crate::service::Service;
+use crate::trace::TracedAction;
 
 /// Code that is generic over the service, for [`ServiceId::visit`].
 pub(crate) trait Visitor {
@@ -154,6 +156,22 @@ impl ServiceId {
 }
 
 impl ActionId {
+    /// The names of the action and its service in a span.
+    pub(crate) fn traced(self) -> TracedAction {
+        let (service, system) = match self.service {
+            ServiceId::Sqs => ("SQS", Some("aws_sqs")),
+            ServiceId::Sns => ("SNS", Some(SNS)),
+            ServiceId::Events => ("EventBridge", Some(EVENTBRIDGE)),
+            ServiceId::Scheduler => ("Scheduler", None),
+            ServiceId::Sts => ("STS", None),
+        };
+        TracedAction {
+            label: self.label(),
+            service,
+            system,
+        }
+    }
+
     /// The action in the table of `S`, which must be its service.
     pub(crate) fn of<S: Service>(self) -> S::Action {
         S::Action::ALL[self.index]
