@@ -86,7 +86,7 @@ struct State {
     leader_at: Option<Duration>,
     /// The last answers of other replicas, by node.
     others: BTreeMap<u64, Other>,
-    /// The number of voters when this replica was last elected.
+    /// The number of voters when this replica was last elected, or fewer if some have left since.
     voters: usize,
     day_offset: DayOffset,
     /// The offset of this machine's own wall clock, for dates on a follower that has heard none.
@@ -241,12 +241,17 @@ impl LogClock {
     pub fn forget_former_members(&self, voters: impl FnOnce() -> BTreeMap<u64, u64>) {
         let now = self.clock.elapsed();
         let is_recent = |other: &Other| now.saturating_sub(other.at) < NON_VOTER_READING_LIFETIME;
-        if self.leading_for().is_none() || self.lock().others.values().all(is_recent) {
+        let is_complete = |state: &State| {
+            state.others.values().all(is_recent) && state.others.len() + 1 >= state.voters
+        };
+        if self.leading_for().is_none() || is_complete(&self.lock()) {
             return;
         }
         // This waits for the state machine, so the clock must not be locked.
         let voters = voters();
-        self.lock()
+        let mut state = self.lock();
+        state.voters = state.voters.min(voters.len());
+        state
             .others
             .retain(|node, other| is_recent(other) || voters.values().any(|voter| voter == node));
     }

@@ -149,6 +149,21 @@ fn a_replica_that_stopped_long_before_the_group_shows_no_long_outage() {
     assert_eq!((clock.dated_time().day_ms, clock.doubt()), (wall_ms, None));
 }
 
+/// A group has four voters while a replica moves.
+#[test]
+fn two_clocks_are_a_majority_once_the_fourth_voter_has_left() {
+    let (_, clock) = clock_at(YEAR_MS + HOUR_MS);
+    for node in [2, 3] {
+        clock.heard_follower(node, restarted(YEAR_MS, STOP.time_ms, STOP.day_ms));
+    }
+    clock.is_ready_to_lead(3);
+    clock.lead(stopped());
+    let no_majority = Some(TimeDoubt::NoMajority { spread_ms: HOUR_MS });
+    assert_eq!(clock.doubt(), no_majority);
+    clock.forget_former_members(|| [(11, 1), (12, 2), (13, 3)].into());
+    assert_eq!(clock.doubt(), None);
+}
+
 #[test]
 fn the_wrong_clock_of_a_former_member_is_forgotten() {
     let (hands, clock) = clock_at(YEAR_MS);
