@@ -466,6 +466,20 @@ tests:
             exp_annotations: {summary: q has dropped audit records (sessions)}
       - {alertname: HikyakuAuditRecordsDropped, eval_time: 30m, exp_alerts: []}
 
+  - name: a queue with one full partition (runaway), a short burst (burst), and a queue with room (quiet)
+    interval: 1m
+    input_series:
+      - {series: 'hikyaku_queue_limit_used_ratio{namespace="n", release="q", pod="q-0", tenant="1", queue="runaway"}', values: 1x10}
+      - {series: 'hikyaku_queue_limit_used_ratio{namespace="n", release="q", pod="q-1", tenant="1", queue="runaway"}', values: 0.1x10}
+      - {series: 'hikyaku_queue_limit_used_ratio{namespace="n", release="q", pod="q-0", tenant="1", queue="burst"}', values: 0x6 1x3}
+      - {series: 'hikyaku_queue_limit_used_ratio{namespace="n", release="q", pod="q-0", tenant="1", queue="quiet"}', values: 0.79x10}
+    alert_rule_test:
+      - alertname: HikyakuQueueFull
+        eval_time: 10m
+        exp_alerts:
+          - exp_labels: {severity: warning, namespace: n, release: q, tenant: "1", queue: runaway}
+            exp_annotations: {summary: Queue runaway of tenant 1 uses 100% of its limit}
+
   - name: a first dead letter (failed), and an earlier one whose series has a gap (old)
     interval: 1m
     input_series:

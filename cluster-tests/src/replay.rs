@@ -149,7 +149,7 @@ impl Places {
                             ids.entry(Name { ordinal, ..name }).or_insert(sent.id);
                         }
                     }
-                    Reply::Delivered { .. }
+                    Reply::Delivered { .. } | Reply::QueueFull { .. }
                         if let Operation::Deliver(deliver) = &command.operation =>
                     {
                         for ((number, message), ordinal) in

@@ -28,6 +28,7 @@ mod handovers;
 mod identities;
 mod identity_policies;
 mod large_batches;
+mod length_limits;
 mod options;
 mod plans;
 mod queue_url;
@@ -402,6 +403,11 @@ async fn a_cluster_of_format_level_26_opens_whole() -> anyhow::Result<()> {
     check_cluster_of_level_17_or_later(26).await
 }
 
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_27_opens_whole() -> anyhow::Result<()> {
+    check_cluster_of_level_17_or_later(27).await
+}
+
 async fn check_cluster_of_level_17_or_later(level: u32) -> anyhow::Result<()> {
     let servers = check_cluster(&format!("level-{level}-cluster.tar.gz")).await?;
     waiting::accept_outage(&servers[0]).await?;
@@ -422,6 +428,9 @@ async fn check_cluster_of_level_17_or_later(level: u32) -> anyhow::Result<()> {
     }
     if level >= 25 {
         handovers::check(&servers[0]).await?;
+    }
+    if level >= 27 {
+        length_limits::check(&servers[0]).await?;
     }
     events::check_extended(&servers[0]).await
 }

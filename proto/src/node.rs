@@ -436,6 +436,9 @@ pub struct Counts {
     /// the part of `visible` that a cap or rate holds
     #[prost(uint64, tag = "7")]
     pub held: u64,
+    /// of the partition's share of the queue's length limit
+    #[prost(uint64, tag = "8")]
+    pub limit_used_percent: u64,
 }
 /// The messages of a queue that are in no noisy group.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

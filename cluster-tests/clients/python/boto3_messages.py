@@ -280,6 +280,32 @@ class LargeBatches(Suite):
         self.assertEqual(len(sqs.delete_message_batch(QueueUrl=url, Entries=handles)["Successful"]), 1000)
 
 
+class LengthLimits(Suite):
+    def test_a_full_queue_rejects_sends_until_a_message_is_deleted(self):
+        for name, value in [("Hikyaku.MaxMessages", "2"), ("Hikyaku.MaxBytes", "5")]:
+            with self.subTest(name):
+                url = fresh_queue(**{name: value})
+                entries = [{"Id": body, "MessageBody": body} for body in ("m1", "m2", "m3")]
+                failed = sqs.send_message_batch(QueueUrl=url, Entries=entries)["Failed"]
+                self.assertEqual([(entry["Id"], entry["Code"]) for entry in failed], [("m3", "OverLimit")])
+                with self.assertRaisesRegex(sqs.exceptions.OverLimit, f"{name} = {value}"):
+                    send(url, "m3")
+                received = receive(url)
+                self.assertEqual([message["Body"] for message in received], ["m1", "m2"])
+                sqs.delete_message(QueueUrl=url, ReceiptHandle=received[0]["ReceiptHandle"])
+                send(url, "m3")
+
+    def test_the_partitions_of_a_fifo_queue_divide_its_limit(self):
+        attributes = {"FifoQueue": "true", "DeduplicationScope": "messageGroup", "ContentBasedDeduplication": "true",
+                      "Hikyaku.Spread": "2", "Hikyaku.MaxMessages": "4"}
+        url = sqs.create_queue(QueueName=fresh_name() + ".fifo", Attributes=attributes)["QueueUrl"]
+        first = send(url, "m1", MessageGroupId="g")
+        send(url, "m2", MessageGroupId="g")
+        with self.assertRaisesRegex(sqs.exceptions.OverLimit, "Hikyaku.MaxMessages = 4, divided among 2 partitions"):
+            send(url, "m3", MessageGroupId="g")
+        self.assertEqual(send(url, "m1", MessageGroupId="g")["MessageId"], first["MessageId"])
+
+
 class FlowControl(Suite):
     def test_each_limit_holds_messages_until_its_tag_is_removed(self):
         for name, value, allowed in [("Hikyaku.MaxInFlight", "1", 1), ("Hikyaku.MaxInFlightPerGroup", "1", 2),

@@ -49,6 +49,9 @@ def run_example(name):
 class Options(Suite):
     def test_the_examples_of_the_manual(self):
         self.assertEqual(run_example("docs/flow-control.md"), "6\n")
+
+    def test_the_example_of_queue_limits_runs(self):
+        self.assertEqual(run_example("docs/queue-limits.md"), "OverLimit\n")
         self.assertEqual(run_example("docs/schedules.md"), "invoice 42 is due\n")
         self.assertEqual(run_example("docs/options.md"), "urgent\n")
         self.assertEqual(attributes_of(sqs.get_queue_url(QueueName="jobs")["QueueUrl"], DELAYED), {DELAYED: "1"})

@@ -1,6 +1,7 @@
 //! Checks in the logs that each stored publish was inserted once into each of its destinations, acknowledged or not.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use hikyaku_queue::{
     Command, Deliver, Destination, MessageId, Operation, PartitionId, Publish, QueueId, Reply,
@@ -28,13 +29,23 @@ impl Fanout {
             {
                 self.note_publish(partition, publish, results);
             }
-            (Operation::Deliver(deliver), Reply::Delivered { inserted }) => {
+            (
+                Operation::Deliver(deliver),
+                Reply::Delivered { inserted } | Reply::QueueFull { inserted, .. },
+            ) => {
                 let queue = command.queue;
+                let first_waiting = match reply {
+                    Reply::QueueFull { first_waiting, .. } => *first_waiting,
+                    _ => u64::MAX,
+                };
+                let taken = deliver
+                    .messages
+                    .partition_point(|(number, _)| *number < first_waiting);
                 let partition = deliver.split.map_or(partition, |split| split.address);
                 self.note_delivery(
                     Destination { queue, partition },
                     deliver,
-                    *inserted as usize,
+                    taken - *inserted as usize..taken,
                 );
             }
             (Operation::Replay(step), _) => {
@@ -77,8 +88,8 @@ impl Fanout {
         }
     }
 
-    fn note_delivery(&mut self, to: Destination, deliver: &Deliver, inserted: usize) {
-        for (number, message) in deliver.messages.iter().rev().take(inserted) {
+    fn note_delivery(&mut self, to: Destination, deliver: &Deliver, inserted: Range<usize>) {
+        for (number, message) in &deliver.messages[inserted] {
             // A forwarded message was not published.
             if !deliver.pasts.contains_key(number) {
                 self.counts.entry((deliver.source, to)).or_default().1 += 1;

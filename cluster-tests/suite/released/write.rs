@@ -182,6 +182,7 @@ async fn writes_a_fixture() -> anyhow::Result<()> {
     operate(&admin, &pause).await?.well()?;
     super::flow_control::fill(&servers[0]).await?;
     super::large_batches::fill(&servers[0]).await?;
+    super::length_limits::fill(&servers[0]).await?;
     super::undone_receives::fill(&servers[0]).await?;
     super::handovers::fill(&servers[0]).await?;
     super::tenancy::fill(&servers[0]).await?;

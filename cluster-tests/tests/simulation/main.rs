@@ -249,6 +249,8 @@ const CASES: &[Case] = cases! {
         outage::three_days;
     "long::scenario_caps_and_rates_wake_long_polls_and_outlast_a_leader" =>
         flow_control::run;
+    "long::scenario_length_limits_hold_and_copies_arrive_while_each_node_fails" =>
+        scenarios::length_limits::run;
     "long::scenario_sessions_outlast_outages_and_end_when_revoked_or_expired" =>
         web_identity::run;
     "long::scenario_limits_every_stored_byte_is_charged_to_one_tenant" =>

@@ -86,6 +86,9 @@ struct Waiting {
     delayed: u64,
     oldest_ms: u64,
     stored_bytes: u64,
+    limit_used_percent: u64,
+    /// Whether the queue has a length limit.
+    is_limited: bool,
 }
 
 impl Waiting {
@@ -98,6 +101,8 @@ impl Waiting {
             delayed: counts.delayed,
             oldest_ms: counts.oldest_sent_at.map_or(0, age),
             stored_bytes: 0,
+            limit_used_percent: counts.limit_used_percent,
+            is_limited: false,
         }
     }
 
@@ -108,6 +113,8 @@ impl Waiting {
         self.delayed += more.delayed;
         self.oldest_ms = self.oldest_ms.max(more.oldest_ms);
         self.stored_bytes += more.stored_bytes;
+        self.limit_used_percent = self.limit_used_percent.max(more.limit_used_percent);
+        self.is_limited |= more.is_limited;
     }
 
     fn messages(&self) -> u64 {
@@ -131,6 +138,12 @@ const AGE: Family = (
             waiting.oldest_ms % 1_000
         )
     },
+);
+
+const LIMIT_USED: Family = (
+    "limit_used_ratio",
+    "Part of Hikyaku.MaxMessages or Hikyaku.MaxBytes that the fullest partition of the queue uses.",
+    |waiting| (waiting.limit_used_percent as f64 / 100.0).to_string(),
 );
 
 const SIZES: [Family; 5] = [
@@ -166,7 +179,13 @@ pub(crate) fn queues(records: &Records, filter: &Filter) -> String {
     let node = records.node();
     let of_queue = |tenant: TenantId, name: &str| vec![tenant.to_string(), name.to_owned()];
     let rows = rows(node, filter, of_queue);
-    page("hikyaku_queue", &["tenant", "queue"], &rows, filter.top)
+    let layout = Layout {
+        prefix: "hikyaku_queue",
+        label_names: &["tenant", "queue"],
+        top: filter.top,
+    };
+    layout.page(&rows)
+        + &layout.limits(&rows)
         + &outcome_metrics::write(node, filter.top, |queue| filter.matches(queue))
 }
 
@@ -176,8 +195,12 @@ pub(crate) fn tenants(records: &Records, filter: &Filter) -> String {
     let rows = rows(node, filter, |tenant, _| vec![tenant.to_string()]);
     let mut totals = records.meter().totals();
     totals.retain(|tenant, _| filter.tenant.is_none_or(|only| only == *tenant));
-    page("hikyaku_tenant", &["tenant"], &rows, filter.top)
-        + &usage_metrics::counters(&totals, filter.top, OTHER)
+    let layout = Layout {
+        prefix: "hikyaku_tenant",
+        label_names: &["tenant"],
+        top: filter.top,
+    };
+    layout.page(&rows) + &usage_metrics::counters(&totals, filter.top, OTHER)
 }
 
 /// The messages in the partitions that this node leads, added up by the labels of their queues.
@@ -209,7 +232,10 @@ fn rows(node: &Node, filter: &Filter, labels: impl Fn(TenantId, &str) -> Vec<Str
             None => continue,
         };
         let row = rows.entry(labels(record.tenant, &record.name));
-        row.or_default().add(&waiting);
+        row.or_default().add(&Waiting {
+            is_limited: record.options().length.is_any(),
+            ..waiting
+        });
     }
     rows
 }
@@ -224,55 +250,74 @@ fn by_size(rows: &Rows) -> Vec<Row<'_>> {
     rows
 }
 
-/// The oldest row of each tenant first, then the second oldest of each, so that no tenant can hide another. Rows without
-/// an age come last.
-fn by_age(rows: &Rows) -> Vec<Row<'_>> {
-    let mut rows = by_size(rows);
-    rows.sort_by_key(|(_, waiting)| Reverse(waiting.oldest_ms));
+/// The row with the highest value of each tenant first, then the second of each, so that no tenant can hide another. Rows
+/// with the value 0 come last.
+fn by_turns(mut rows: Vec<Row<'_>>, value: fn(&Waiting) -> u64) -> Vec<Row<'_>> {
+    rows.sort_by_key(|(_, waiting)| Reverse(value(waiting)));
     let mut rows_of_tenant: BTreeMap<&String, usize> = BTreeMap::new();
     let mut ranked = Vec::with_capacity(rows.len());
     for (labels, waiting) in rows {
         let rank = rows_of_tenant.entry(&labels[0]).or_default();
         *rank += 1;
-        ranked.push(((waiting.oldest_ms == 0, *rank), (labels, waiting)));
+        ranked.push(((value(waiting) == 0, *rank), (labels, waiting)));
     }
     ranked.sort_by_key(|(rank, _)| *rank);
     ranked.into_iter().map(|(_, row)| row).collect()
 }
 
-/// Writes the `top` rows of each family, and the sum of all others.
-fn page(prefix: &str, names: &[&str], rows: &Rows, top: usize) -> String {
-    let labelled = |labels: &[String]| {
-        let labels = names.iter().zip(labels);
-        let labels = labels.map(|(name, value)| format!("{name}=\"{}\"", escaped(value)));
-        labels.collect::<Vec<_>>().join(",")
-    };
-    let first_of = |rows: Vec<Row<'_>>| {
-        let (first, others) = rows.split_at(top.min(rows.len()));
+/// How a page names its series.
+struct Layout<'a> {
+    prefix: &'a str,
+    label_names: &'a [&'a str],
+    /// How many rows of each family have series of their own.
+    top: usize,
+}
+
+impl Layout<'_> {
+    /// The families that queues and tenants have.
+    fn page(&self, rows: &Rows) -> String {
+        let largest = by_size(rows);
+        let sizes = self.families(&SIZES, &largest);
+        // Otherwise one old message in a small queue would hide the ages of all others in `_other`.
+        sizes + &self.families(&[AGE], &by_turns(largest, |waiting| waiting.oldest_ms))
+    }
+
+    /// The family of the queues that have a length limit.
+    fn limits(&self, rows: &Rows) -> String {
+        let limited = rows.iter().filter(|(_, waiting)| waiting.is_limited);
+        let fullest = by_turns(limited.collect(), |waiting| waiting.limit_used_percent);
+        self.families(&[LIMIT_USED], &fullest)
+    }
+
+    /// Writes the first rows, and the sum of all others.
+    fn families(&self, families: &[Family], rows: &[Row<'_>]) -> String {
+        let (first, others) = rows.split_at(self.top.min(rows.len()));
         let first = first
             .iter()
-            .map(|(labels, waiting)| (labelled(labels), **waiting));
-        let mut first: Vec<_> = first.collect();
+            .map(|(labels, waiting)| (self.labelled(labels), **waiting));
+        let mut shown: Vec<_> = first.collect();
         if !others.is_empty() {
             let mut sum = Waiting::default();
             others.iter().for_each(|(_, waiting)| sum.add(waiting));
-            first.push((labelled(&vec![OTHER.to_owned(); names.len()]), sum));
+            let labels = vec![OTHER.to_owned(); self.label_names.len()];
+            shown.push((self.labelled(&labels), sum));
         }
-        first
-    };
-    let mut page = String::new();
-    let mut write = |(name, help, show): Family, rows: &[(String, Waiting)]| {
-        let name = format!("{prefix}_{name}");
-        let series = rows.iter().map(|(labels, waiting)| (labels, show(waiting)));
-        write_family(&mut page, ("gauge", &name, help), series);
-    };
-    let largest = first_of(by_size(rows));
-    for family in SIZES {
-        write(family, &largest);
+        let mut page = String::new();
+        for (name, help, show) in families {
+            let name = format!("{}_{name}", self.prefix);
+            let series = shown
+                .iter()
+                .map(|(labels, waiting)| (labels, show(waiting)));
+            write_family(&mut page, ("gauge", &name, help), series);
+        }
+        page
     }
-    // Otherwise one old message in a small queue would hide the ages of all others in `_other`.
-    write(AGE, &first_of(by_age(rows)));
-    page
+
+    fn labelled(&self, values: &[String]) -> String {
+        let labels = self.label_names.iter().zip(values);
+        let labels = labels.map(|(name, value)| format!("{name}=\"{}\"", escaped(value)));
+        labels.collect::<Vec<_>>().join(",")
+    }
 }
 
 /// Escapes the value of a label for Prometheus's text format.
@@ -295,6 +340,15 @@ mod tests {
             (vec!["000000000000".to_owned(), (*name).to_owned()], waiting)
         });
         rows.collect()
+    }
+
+    fn page(prefix: &str, label_names: &[&str], rows: &Rows, top: usize) -> String {
+        let layout = Layout {
+            prefix,
+            label_names,
+            top,
+        };
+        layout.page(rows) + &layout.limits(rows)
     }
 
     fn lines<'p>(page: &'p str, family: &str) -> Vec<&'p str> {
@@ -351,6 +405,25 @@ mod tests {
                 r#"q_oldest_message_age_seconds{tenant="000000000000",queue="a"} 9.000"#,
                 r#"q_oldest_message_age_seconds{tenant="000000000001",queue="orders"} 1.000"#,
                 r#"q_oldest_message_age_seconds{tenant="_other",queue="_other"} 8.000"#,
+            ]
+        );
+    }
+
+    #[test]
+    fn the_fullest_queues_with_a_limit_have_series_of_their_own() {
+        let mut rows = rows(&[("a", 900), ("b", 5), ("unlimited", 1_000)]);
+        for (waiting, percent) in rows.values_mut().zip([9, 125]) {
+            waiting.is_limited = true;
+            waiting.limit_used_percent = percent;
+        }
+
+        let page = page("q", &["tenant", "queue"], &rows, 1);
+
+        assert_eq!(
+            lines(&page, "q_limit_used_ratio{"),
+            [
+                r#"q_limit_used_ratio{tenant="000000000000",queue="b"} 1.25"#,
+                r#"q_limit_used_ratio{tenant="_other",queue="_other"} 0.09"#,
             ]
         );
     }

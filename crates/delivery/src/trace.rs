@@ -73,6 +73,11 @@ impl QueueSpans {
         });
     }
 
+    /// Discards the spans of the items from this number on, which the queue has not taken.
+    pub(crate) fn discard_from(&mut self, number: u64) {
+        self.0.retain(|pending| pending.item.number < number);
+    }
+
     /// Records the spans.
     pub(crate) fn finish(self, node: &Node, queue: &QueueRecord) {
         for pending in self.0 {

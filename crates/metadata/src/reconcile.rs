@@ -130,7 +130,8 @@ impl ClusterState {
             .limits
             .is_per_group()
             .then_some(QueueOptions::PRIORITIES);
-        for tag in flow_control::TAGS.into_iter().chain(priorities) {
+        let tags = flow_control::TAGS.into_iter().chain(priorities);
+        for tag in tags.filter(|tag| tag.level() <= self.formats) {
             let value = held.extensions.get(tag).unwrap_or_default();
             attributes.tagged.set(tag, Some(value.to_vec()));
         }

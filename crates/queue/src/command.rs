@@ -234,7 +234,19 @@ impl Operation {
     /// The lowest level at which a partition may apply it. Levels below that of topics are not checked.
     pub fn required_level(&self) -> FormatLevel {
         let of_options = Feature::QueueOptions.level();
+        let is_exempt = |message: &SendMessage| message.options.ignores_length_limit;
         match self {
+            Self::Send { messages } if messages.iter().any(is_exempt) => {
+                Feature::LengthLimits.level()
+            }
+            Self::Deliver(deliver)
+                if deliver
+                    .messages
+                    .iter()
+                    .any(|(_, message)| is_exempt(message)) =>
+            {
+                Feature::LengthLimits.level()
+            }
             Self::Receive { limit: Some(_), .. } => Feature::ByteLimits.level(),
             Self::UndoReceive { .. } => Feature::UndoReceive.level(),
             Self::QueryHandover(_) => Feature::FifoHandover.level(),

@@ -116,6 +116,7 @@ features! {
     24 LoadPlacement: "The cluster chooses the partitions of a busy queue, topic or bus, and narrows it again when it is quiet.",
     25 FifoHandover: "A FIFO queue can change its partitions, and recognises repeated sends across a change of its `DeduplicationScope`.",
     26 ConvertedIds: "A change of `DeduplicationScope` also keeps the deduplication ids from before level 25.",
+    27 LengthLimits: "A queue can limit the number and the size of the messages that it holds.",
 }
 
 impl FormatLevel {
@@ -160,6 +161,7 @@ impl FormatLevel {
             24 => Some("0.27.0"),
             25 => Some("0.29.0"),
             26 => Some("0.30.0"),
+            27 => Some("0.31.0"),
             _ => None,
         }
     }

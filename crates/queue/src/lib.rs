@@ -26,6 +26,7 @@ mod handover;
 mod held_time;
 mod holds;
 mod ids;
+mod length_limit;
 mod limits;
 mod message_groups;
 mod messages;
@@ -66,6 +67,7 @@ pub use handover::remainder::{GroupFilter, Remainder};
 pub use handover::{FormerSpread, Generation};
 pub use held_time::{HeldOutage, HeldTime, STEP_MS_MAX, shortest_outage_ms};
 pub use ids::{MessageId, MoveTaskId, Name, PartitionId, QueueId, RequestId, SubscriptionId, mix};
+pub use length_limit::{LengthBound, LengthLimit};
 pub use limits::{DeliveryLimits, LIMITED_GROUPS_MAX, Limit, Rate};
 pub use message_groups::{
     MESSAGE_GROUP_SLOTS, message_group_partition, message_group_slot, queue_score,

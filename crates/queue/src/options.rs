@@ -3,12 +3,15 @@
 //! A descriptor stores each option under its tag, as the text that the API returns. A value that cannot be read leaves
 //! the option off.
 
+use std::num::NonZeroU64;
+
 use crate::batch::{BATCH_SIZE_MAX, SQS_BATCH_SIZE};
 use crate::codec::{DecodeError, Reader, Writer};
-use crate::coded::{Coded, fields};
+use crate::coded::Coded;
 use crate::extensions::{ExtensionTag, Extensions};
 use crate::format::Feature;
 use crate::ids::{PackedName, mix};
+use crate::length_limit::LengthLimit;
 use crate::limits::{DeliveryLimits, Rate, positive};
 
 /// The longest delay that SQS allows, in ms. A message with a longer one is scheduled.
@@ -35,6 +38,8 @@ pub struct QueueOptions {
     pub deduplication_seconds: Option<u32>,
     /// How long a standard queue holds back a message with a deduplication id, for a later one to replace it.
     pub debounce: Option<Debounce>,
+    /// How much it may hold before it rejects sends.
+    pub length: LengthLimit,
 }
 
 /// See [`QueueOptions::debounce`].
@@ -73,6 +78,8 @@ pub struct MessageOptions {
     pub ttl_seconds: Option<u32>,
     /// Whether it is the copy that a replay made, which does not enter the history again.
     pub is_replayed: bool,
+    /// Whether the queue takes it even beyond its [`LengthLimit`]. Requires [`Feature::LengthLimits`].
+    pub ignores_length_limit: bool,
 }
 
 /// 0 to 3; higher ones are delivered first.
@@ -91,6 +98,7 @@ impl QueueOptions {
         limits: DeliveryLimits::NONE,
         deduplication_seconds: None,
         debounce: None,
+        length: LengthLimit::NONE,
     };
 
     /// `true`.
@@ -123,11 +131,16 @@ impl QueueOptions {
     pub const DEDUPLICATION: ExtensionTag = ExtensionTag::new(Feature::FlowControl, 5);
     /// See [`Debounce::parse`].
     pub const DEBOUNCE: ExtensionTag = ExtensionTag::new(Feature::Debounce, 16);
+    /// A decimal number of messages.
+    pub const MAX_MESSAGES: ExtensionTag = ExtensionTag::new(Feature::LengthLimits, 1);
+    /// A decimal number of bytes.
+    pub const MAX_BYTES: ExtensionTag = ExtensionTag::new(Feature::LengthLimits, 2);
 
     /// The options in a descriptor's extension block.
     pub fn of(extensions: &Extensions) -> Self {
         let text = |tag| extensions.text(tag);
         let number = |tag| positive(text(tag)?, u32::MAX);
+        let large_number = |tag| text(tag)?.parse().ok().map(NonZeroU64::get);
         Self {
             priorities: text(Self::PRIORITIES) == Some("true"),
             on_expiry: match text(Self::ON_EXPIRY) {
@@ -147,6 +160,10 @@ impl QueueOptions {
             },
             deduplication_seconds: number(Self::DEDUPLICATION),
             debounce: text(Self::DEBOUNCE).and_then(Debounce::parse),
+            length: LengthLimit {
+                messages: large_number(Self::MAX_MESSAGES),
+                bytes: large_number(Self::MAX_BYTES),
+            },
         }
     }
 
@@ -250,4 +267,33 @@ impl Coded for Priority {
     }
 }
 
-fields! { MessageOptions { priority, ttl_seconds, is_replayed } }
+impl MessageOptions {
+    const IS_REPLAYED: u8 = 1;
+    const IGNORES_LENGTH_LIMIT: u8 = 2;
+}
+
+/// The flags share one byte. Below [`Feature::LengthLimits`], that byte is 0 or 1.
+impl Coded for MessageOptions {
+    fn write(&self, writer: &mut Writer) {
+        self.priority.write(writer);
+        self.ttl_seconds.write(writer);
+        let replayed = u8::from(self.is_replayed) * Self::IS_REPLAYED;
+        let exempt = u8::from(self.ignores_length_limit) * Self::IGNORES_LENGTH_LIMIT;
+        writer.byte(replayed | exempt);
+    }
+
+    fn read(reader: &mut Reader<'_>, _: &'static str) -> Result<Self, DecodeError> {
+        let priority = Coded::read(reader, "priority")?;
+        let ttl_seconds = Coded::read(reader, "ttl_seconds")?;
+        let flags = reader.byte("flags of a message")?;
+        if flags & !(Self::IS_REPLAYED | Self::IGNORES_LENGTH_LIMIT) != 0 {
+            return Err(DecodeError::UnknownTag("flags of a message", flags));
+        }
+        Ok(Self {
+            priority,
+            ttl_seconds,
+            is_replayed: flags & Self::IS_REPLAYED != 0,
+            ignores_length_limit: flags & Self::IGNORES_LENGTH_LIMIT != 0,
+        })
+    }
+}

@@ -10,6 +10,7 @@ use crate::descriptor::Descriptor;
 use crate::handle::ReceiptHandle;
 use crate::handover::query::Remainders;
 use crate::ids::{MessageId, Name, QueueId, SubscriptionId};
+use crate::length_limit::LengthBound;
 use crate::outbox::emit::EmitError;
 use crate::outbox::split_marks::SplitMarks;
 use crate::outbox::statistics::StatisticsPage;
@@ -207,6 +208,15 @@ pub enum Reply {
     },
     /// The queue is at the capacity that the delivery names, or has no room for a new message group: no effect.
     AtCapacity,
+    /// The queue has reached its length limit, and has only the items of the delivery before one.
+    QueueFull {
+        /// The limit.
+        bound: LengthBound,
+        /// The number of the first item that it does not have.
+        first_waiting: u64,
+        /// How many of the earlier items it did not have before.
+        inserted: u32,
+    },
     /// Items for a deleted queue were given up.
     Abandoned {
         /// How many deliveries failed.
@@ -348,6 +358,9 @@ pub enum SendError {
     /// An earlier message of its FIFO group in the command was not accepted. Requires [`crate::Feature::ExactLimits`].
     #[error("an earlier message of its group failed")]
     EarlierMessageFailed,
+    /// The queue has no room for it, or for an earlier message of its FIFO group in the command.
+    #[error("the queue is at its limit {0}")]
+    QueueFull(LengthBound),
 }
 
 /// Why a message was not deleted. Deleting a missing message succeeds.
@@ -514,6 +527,7 @@ variants!(Reply {
     43 => KnownIds(known),
     44 => Remainders(remainders),
     45 => Marks(marks),
+    46 => QueueFull { bound, first_waiting, inserted },
     else Received, MoveBlocked
 });
 
@@ -555,7 +569,7 @@ fields! { Origin { body, sent_at, source, redriven; is_expired } }
 fields! { Delivery { name, receive_count, first_received_at, deadline, sequence, receipt; origin } }
 fields! { Sent { id, sequence, duplicate } }
 
-variants!(SendError { 1 => NoMessageGroup, 2 => NoDeduplicationId, 3 => DelayOnFifo, 4 => TooManyGroups, 5 => EarlierMessageFailed, });
+variants!(SendError { 1 => NoMessageGroup, 2 => NoDeduplicationId, 3 => DelayOnFifo, 4 => TooManyGroups, 5 => EarlierMessageFailed, 6 => QueueFull(bound), });
 variants!(DeleteError { 1 => ForeignHandle, 2 => HandleExpired, });
 variants!(ChangeVisibilityError {
     1 => ForeignHandle,

@@ -254,6 +254,11 @@ refusals! {
         "The message would exceed the queue owner's storage quota of {most} bytes ({limit} = {most}). \
          Receive and delete messages.";
 
+    /// A queue has no room under one of its own limits. `limit` is the name of that attribute, with its value.
+    queue_full(limit: &str) => OverLimit
+        "The message would exceed the limit of the queue ({limit}). \
+         Receive and delete messages, or raise the limit.";
+
     /// A FIFO queue without content-based deduplication got a message without a deduplication id.
     missing_deduplication_id() => InvalidParameterValue
         "The queue should either have ContentBasedDeduplication enabled or MessageDeduplicationId provided explicitly";

@@ -210,6 +210,12 @@ groups:
         labels: {severity: warning}
         annotations:
           summary: "Queue {{ $labels.queue }} of tenant {{ $labels.tenant }} has a message that has been waiting for {{ $value | humanizeDuration }}"
+      - alert: HikyakuQueueFull
+        expr: max by (namespace, release, tenant, queue) (hikyaku_queue_limit_used_ratio) >= 0.8
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "Queue {{ $labels.queue }} of tenant {{ $labels.tenant }} uses {{ $value | humanizePercentage }} of its limit"
       - alert: HikyakuNewDeadLetters
         expr: min by (namespace, release, tenant, queue) (min_over_time(hikyaku_queue_newest_dead_letter_age_seconds[5m])) < 600
         for: 1m

@@ -54,6 +54,7 @@ pub fn send(messages: [SendMessage; 4]) -> Operation {
             priority: Priority::new(priority).expect("there are four priorities"),
             ttl_seconds: Some(ttl_seconds),
             is_replayed: priority == 0,
+            ignores_length_limit: false,
         },
         ..message
     });

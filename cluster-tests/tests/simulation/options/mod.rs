@@ -1,5 +1,6 @@
 //! Clients of queues with options, and of replays. They check what they see themselves, and are in no history.
 
+pub mod bounded;
 pub mod client;
 mod ledger;
 pub mod limited;

@@ -164,14 +164,14 @@ impl History {
 }
 
 impl Archive {
-    pub async fn create(client: &mut Client) -> Self {
+    pub async fn create(client: &mut Client, name: &str) -> Self {
         let attributes = [
             ("FifoThroughputScope", "MessageGroup"),
             ("ArchivePolicy", r#"{"MessageRetentionPeriod":1}"#),
         ];
         retry("CreateTopic", async || {
             let mut connection = client.connect().await?;
-            let arn = connection.create_topic("archive.fifo", &attributes).await?;
+            let arn = connection.create_topic(name, &attributes).await?;
             let form = Form::new("GetTopicAttributes").with("TopicArn", &arn);
             let response = connection.query(form).await?;
             let entry =

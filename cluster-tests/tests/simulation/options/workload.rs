@@ -10,6 +10,7 @@ use rand::rngs::StdRng;
 use rand::{RngExt, SeedableRng};
 use tokio::time::sleep;
 
+use super::bounded;
 use super::client::{Client, Message};
 use super::ledger::SHORT_TTL_SECONDS;
 use super::limited::{LimitedQueue, Limits, numbered};
@@ -76,6 +77,11 @@ pub async fn run(client: Client, seed: u64, site: &Site) -> Scheduled {
         let queue = create_limited(&mut client.clone(), "life-cycle", rng.random_bool(0.3)).await;
         limited_life_cycle::run(client.clone(), queue).await;
     };
+    let bounded = async {
+        site.wait_for(Feature::LengthLimits).await;
+        bounded::run(client.clone(), seed.is_multiple_of(2)).await;
+    };
+    let limited = join(limited, bounded);
     let (queues, ..) = join5(join_all(queues), replays.0, replays.1, limited, life_cycle).await;
     Scheduled(client, queues, site.applied.clone())
 }
@@ -234,7 +240,7 @@ async fn history(mut client: Client) {
 async fn archive(mut client: Client, site: &Site) {
     // At earlier levels, a publish that overlaps a whole replay can miss its subscription.
     site.wait_for(Feature::LatePublishes).await;
-    let archive = Archive::create(&mut client).await;
+    let archive = Archive::create(&mut client, "archive.fifo").await;
     let mut subscriber = client.clone();
     let subscribe = async {
         let mut urls = Vec::new();

@@ -281,15 +281,25 @@ impl Driver {
         number: u64,
         requests: impl AsyncFnOnce(Arc<Node>, Tenants) -> Option<T> + Send + 'static,
     ) -> T {
+        let result = self.begin_call(number, requests);
+        let result = self.wait(&format!("response from {number}"), EVENTUALLY, |_| {
+            result.try_recv().map_err(|error| error.to_string())
+        });
+        result.expect("the requests succeed")
+    }
+
+    /// Starts requests in the process of a machine, and returns the channel of their result.
+    pub fn begin_call<T: Send + 'static>(
+        &self,
+        number: u64,
+        requests: impl AsyncFnOnce(Arc<Node>, Tenants) -> T + Send + 'static,
+    ) -> mpsc::Receiver<T> {
         let (sender, result) = mpsc::channel();
         let tenants = self.site.tenants.clone();
         self.machine(number).submit(Box::new(move |node| {
             Box::pin(async move { drop(sender.send(requests(node, tenants).await)) })
         }));
-        let result = self.wait(&format!("response from {number}"), EVENTUALLY, |_| {
-            result.try_recv().map_err(|error| error.to_string())
-        });
-        result.expect("the requests succeed")
+        result
     }
 
     /// Runs a client of a machine's gateway in the process of that machine.

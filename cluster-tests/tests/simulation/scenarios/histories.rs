@@ -19,7 +19,7 @@ impl Histories {
     pub fn write(cluster: &mut Driver, through: u64) -> Self {
         cluster.with_client(through, async move |mut client| {
             let mut history = History::create(&mut client).await;
-            let archive = Archive::create(&mut client).await;
+            let archive = Archive::create(&mut client, "archive.fifo").await;
             history
                 .append(&mut client, 0..MESSAGES, Duration::ZERO)
                 .await;

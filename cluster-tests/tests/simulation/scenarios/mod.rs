@@ -19,6 +19,7 @@ mod histories;
 pub mod hung_disks;
 pub mod large_cluster;
 pub mod large_state;
+pub mod length_limits;
 pub mod life_cycle;
 pub mod limits;
 pub mod outage;

@@ -50,7 +50,7 @@ pub fn sends_during_the_hold(seed: u64) -> Outcome {
     let mut cluster = Driver::new(seed, Topology::THREE_REPLICAS);
     restart_all(&mut cluster, |cluster| cluster.sleep(JUMP));
     let archive = cluster.through_router(async move |mut client| {
-        let archive = Archive::create(&mut client).await;
+        let archive = Archive::create(&mut client, "archive.fifo").await;
         archive.append(&mut client, 0..2, Duration::ZERO).await;
         archive
     });

@@ -27,6 +27,7 @@ fn queue_attribute(name: QueueAttributeName) -> Option<(String, Value)> {
     let up_to = |max: u32| json!({ "min": 1, "max": max });
     let mut attribute = match definition.value_type? {
         ValueType::Integer(min, max) => json!({ "min": min, "max": max }),
+        ValueType::Bytes(max) => json!({ "min": 1, "max": max }),
         ValueType::Boolean => json!({ "values": ["false", "true"] }),
         ValueType::OneOf(values) => json!({ "values": values }),
         ValueType::RedrivePolicy => json!({ "receives": up_to(MAX_RECEIVE_COUNT) }),

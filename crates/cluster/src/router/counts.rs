@@ -197,6 +197,7 @@ pub fn counts_to_wire(counts: Counts) -> wire::Counts {
         delayed: counts.delayed,
         oldest_sent_at_ms: counts.oldest_sent_at,
         noisy_groups: counts.noisy_groups,
+        limit_used_percent: counts.limit_used_percent,
         quiet: Some(wire::QuietCounts {
             visible: counts.quiet.visible,
             in_flight: counts.quiet.in_flight,
@@ -222,6 +223,7 @@ pub fn counts_from_wire(counts: wire::Counts) -> Counts {
         delayed: counts.delayed,
         oldest_sent_at: counts.oldest_sent_at_ms,
         noisy_groups: counts.noisy_groups,
+        limit_used_percent: counts.limit_used_percent,
         quiet: QuietCounts {
             visible: quiet.visible,
             in_flight: quiet.in_flight,
@@ -244,6 +246,7 @@ mod tests {
         delayed: 3,
         oldest_sent_at: Some(4),
         noisy_groups: 5,
+        limit_used_percent: 12,
         quiet: QuietCounts {
             visible: 6,
             in_flight: 7,

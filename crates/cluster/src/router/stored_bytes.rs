@@ -251,6 +251,13 @@ impl StoredBytes {
             })
     }
 
+    /// Takes back admitted bytes that were not stored.
+    pub fn release(&self, tenant: TenantId, bytes: u64) {
+        if let Some(admitted) = self.lock().admitted.get_mut(&tenant) {
+            *admitted = admitted.saturating_sub(bytes);
+        }
+    }
+
     /// Admits so many bytes of messages if the tenant's charge without them passes a test. The error is that charge.
     pub fn admit_if(
         &self,

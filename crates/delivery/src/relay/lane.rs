@@ -3,6 +3,7 @@
 mod abandon;
 mod backlog;
 mod batch;
+mod length_limit;
 mod lost;
 mod rendered;
 mod split;
@@ -16,7 +17,7 @@ use hikyaku_backoff::Backoff;
 use hikyaku_cluster::extension::{DELIVERED_MAX, Request};
 use hikyaku_cluster::{CallError, ControlUnavailable, KeyError, Node, PartitionHandle};
 use hikyaku_metadata::QueueRecord;
-use hikyaku_queue::{Destination, Flow, Item, Operation, Purpose, QueueId, Report};
+use hikyaku_queue::{Destination, Flow, Item, LengthBound, Operation, Purpose, QueueId, Report};
 use tokio::time::Instant;
 
 use super::admission::Quota;
@@ -70,6 +71,13 @@ enum Stall {
     BufferFull,
     #[error("the queue is at its limit of message groups")]
     TooManyGroups,
+    /// The queue has the items before `first_waiting`, and `inserted` of them are new.
+    #[error("the queue is at its limit {bound}")]
+    QueueFull {
+        bound: LengthBound,
+        first_waiting: u64,
+        inserted: u32,
+    },
     #[error("a published message cannot be read")]
     Unreadable,
     #[error("an encryption key is unavailable")]
@@ -97,8 +105,11 @@ impl Lane<'_> {
     pub async fn run(self, destination: Destination) {
         let (mut backoff, mut report_at) = (BACKOFF, Instant::now() + REPORT_AFTER);
         let mut is_first_attempt = true;
+        // A rejected item costs a log entry with its body, so a full queue gets little more than it has just taken.
+        let mut items_max = DELIVERED_MAX;
         loop {
-            let batch = self.next_batch(destination);
+            let mut batch = self.next_batch(destination);
+            batch.truncate(items_max);
             let Some((first, _)) = batch.first().copied() else {
                 return;
             };
@@ -110,7 +121,19 @@ impl Lane<'_> {
                     self.attempt_in_turn(destination, batch, |_| ()).await
                 };
             let stall = match attempt {
+                Ok(()) if items_max < DELIVERED_MAX => {
+                    items_max *= 2;
+                    backoff = BACKOFF;
+                    continue;
+                }
                 Ok(()) => return,
+                Err(stall @ Stall::QueueFull { inserted, .. }) => {
+                    items_max = (inserted as usize).max(1);
+                    if inserted > 0 {
+                        backoff = BACKOFF;
+                    }
+                    stall
+                }
                 Err(Stall::Call(CallError::QueueGone)) => match self.abandon(destination).await {
                     Ok(()) => return,
                     Err(stall) => stall,
@@ -122,7 +145,7 @@ impl Lane<'_> {
                 report_at = Instant::now() + REPORT_INTERVAL;
                 let first = first.flow(destination);
                 self.report(first, stall).await;
-                if matches!(stall, Stall::Quota) {
+                if matches!(stall, Stall::Quota | Stall::QueueFull { .. }) {
                     for flow in self.flows_behind(first) {
                         self.report(flow, stall).await;
                     }
@@ -253,15 +276,25 @@ impl Lane<'_> {
         }
         batch.truncate(admitted);
         rendered.truncate(admitted);
-        if let Some(generation) = queue.descriptor.generation() {
+        self.exempt_from_length_limit(&queue, to, &mut rendered);
+        let delivered = if let Some(generation) = queue.descriptor.generation() {
             // Boxed, because it would enlarge the future of every lane.
-            Box::pin(self.deliver_split(&queue, &generation, to, rendered)).await?;
+            Box::pin(self.deliver_split(&queue, &generation, to, rendered)).await
         } else {
             on_sent(batch[admitted - 1].0.number);
-            self.deliver(&queue, to.partition, None, rendered).await?;
+            self.deliver(&queue, to.partition, None, rendered).await
+        };
+        let taken = match delivered {
+            Ok(()) => admitted,
+            Err(Stall::QueueFull { first_waiting, .. }) => {
+                batch.partition_point(|(item, _)| item.number < first_waiting)
+            }
+            Err(_) => 0,
+        };
+        if taken > 0 {
+            self.note_taken(to, &batch[..taken]);
         }
-        self.note_taken(to, &batch);
-        Ok(())
+        delivered
     }
 
     /// The queue's record. Only the metadata leader knows that a queue is deleted, rather than new.

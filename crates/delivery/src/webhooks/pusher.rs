@@ -9,7 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use hikyaku_cluster::{Node, Outgoing, Received, draw_uuid};
 use hikyaku_metadata::{QueueRecord, SubscriptionKey, SubscriptionRecord, SubscriptionState};
-use hikyaku_queue::Report;
+use hikyaku_queue::{MessageOptions, Report};
 use hikyaku_sns::delivery_policy::DeliveryPolicy;
 use hikyaku_sns::webhook::WebhookRequest;
 use hikyaku_sqs::message::options::of_delivered;
@@ -283,7 +283,10 @@ impl Pusher {
         let id = MessageId(draw_uuid(self.node.entropy()));
         let message =
             request.with_dead_letter(self.key.id.0, id, buffered_at_ms, |stored| Outgoing {
-                options: of_delivered(&stored.attributes, queue.options()),
+                options: MessageOptions {
+                    ignores_length_limit: queue.options().length.is_any(),
+                    ..of_delivered(&stored.attributes, queue.options())
+                },
                 ..outgoing(stored)
             });
         // Within one tenant, the bytes only move out of the buffer.

@@ -12,7 +12,7 @@ use crate::tenant_isolation::server_with_user;
 const SET: &str = "SetQueueAttributes";
 
 /// Each option, a tag for it, and the resulting attribute.
-const OPTIONS: [(&str, &str, &str); 13] = [
+const OPTIONS: [(&str, &str, &str); 15] = [
     ("Hikyaku.Spread", "2", "2"),
     ("Hikyaku.Priorities", "True", "true"),
     ("Hikyaku.OnExpiry", "Drop", "Drop"),
@@ -30,6 +30,8 @@ const OPTIONS: [(&str, &str, &str); 13] = [
     ("Hikyaku.RatePerGroup", "1/60", "1/60"),
     ("Hikyaku.DeduplicationSeconds", "60", "60"),
     ("Hikyaku.DebounceSeconds", "05:60", "5:60"),
+    ("Hikyaku.MaxMessages", "0100", "100"),
+    ("Hikyaku.MaxBytes", "08589934592", "8589934592"),
 ];
 
 fn tag(url: &str, name: &str, value: &str) -> Value {

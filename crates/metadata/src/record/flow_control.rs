@@ -1,8 +1,8 @@
-//! What flow control requires of a queue. Each partition deduplicates by itself, and limits let only one deliver at a time, so such
+//! What flow control requires of a queue. Each partition deduplicates and counts by itself, and limits let only one deliver at a time, so such
 //! a queue sends to one partition where it can.
 //!
-//! These rules need no gate: they affect only queues with a field of [`hikyaku_queue::Feature::FlowControl`] or
-//! [`hikyaku_queue::Feature::Debounce`].
+//! These rules need no gate: they affect only queues with a field of [`hikyaku_queue::Feature::FlowControl`],
+//! [`hikyaku_queue::Feature::Debounce`] or [`hikyaku_queue::Feature::LengthLimits`].
 
 use hikyaku_queue::{ExtensionTag, QueueOptions};
 
@@ -10,13 +10,15 @@ use crate::record::attributes::AttributeError;
 use crate::record::queue::QueueRecord;
 
 /// The descriptor fields of flow control.
-pub(crate) const TAGS: [ExtensionTag; 6] = [
+pub(crate) const TAGS: [ExtensionTag; 8] = [
     QueueOptions::MAX_IN_FLIGHT,
     QueueOptions::MAX_IN_FLIGHT_PER_GROUP,
     QueueOptions::RATE,
     QueueOptions::RATE_PER_GROUP,
     QueueOptions::DEDUPLICATION,
     QueueOptions::DEBOUNCE,
+    QueueOptions::MAX_MESSAGES,
+    QueueOptions::MAX_BYTES,
 ];
 
 impl QueueRecord {
@@ -38,7 +40,9 @@ impl QueueRecord {
 pub(crate) fn needs_one_partition(options: &QueueOptions, fifo: bool) -> bool {
     match fifo {
         true => options.limits.is_per_queue(),
-        false => options.limits.is_any() || options.uses_deduplication_ids(),
+        false => {
+            options.limits.is_any() || options.uses_deduplication_ids() || options.length.is_any()
+        }
     }
 }
 

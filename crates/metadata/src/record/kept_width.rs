@@ -26,6 +26,9 @@ pub enum KeptWidth {
     /// It has [`HANDOVERS_MAX`] handovers.
     #[error("{HANDOVERS_MAX} earlier changes are still in progress")]
     Handovers,
+    /// A former partition would keep its messages, while the added partitions got shares of their own.
+    #[error("it has a limit on its messages or bytes, which is divided among its partitions")]
+    LengthLimit,
 }
 
 impl QueueRecord {
@@ -38,6 +41,8 @@ impl QueueRecord {
             Some(KeptWidth::Limits)
         } else if options.history_seconds.is_some() {
             Some(KeptWidth::History)
+        } else if options.length.is_any() {
+            Some(KeptWidth::LengthLimit)
         } else if self.is_restoring() {
             Some(KeptWidth::Restoring)
         } else {
@@ -53,4 +58,5 @@ variants!(KeptWidth, "reason for a kept width", {
     3 => History,
     4 => Restoring,
     5 => Handovers,
+    6 => LengthLimit,
 });

@@ -74,6 +74,10 @@ impl ScheduledMessages {
         self.by_name.get(name).is_some()
     }
 
+    pub fn size_bytes(&self, name: PackedName) -> Option<u32> {
+        self.by_name.get(name).map(|message| message.size_bytes)
+    }
+
     /// Adds a message that is not here yet.
     pub fn insert(&mut self, name: PackedName, message: Scheduled, group: Option<&str>) {
         self.by_name.insert(name, message);

@@ -20,6 +20,8 @@ pub(crate) struct Context {
     /// Ordinal of the command's first message.
     pub first_ordinal: u32,
     pub level: FormatLevel,
+    /// Whether the entry follows lost ones, so that the slice may still hold messages that were deleted.
+    pub is_after_loss: bool,
 }
 
 impl Context {

@@ -3,11 +3,12 @@
 //! A partition outside the queue's spread takes none: receives may no longer ask it, so the messages
 //! would never be received.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 
 use super::context::Context;
 use crate::format::Feature;
 use crate::ids::PackedName;
+use crate::length_limit::LengthLimit;
 use crate::reply::{Reply, SendError, Sent};
 use crate::send_message::SendMessage;
 use crate::slice::deduplication::{self, First, GroupedId};
@@ -21,20 +22,32 @@ pub(super) fn apply(slice: &mut Slice, context: &Context, messages: &[SendMessag
     let takes_delays = slice.options().maximum_delay_seconds.is_some();
     let keeps_order =
         matches!(slice.messages, Messages::Fifo(_)) && context.level.supports(Feature::ExactLimits);
-    let mut failed_groups = BTreeSet::new();
+    // Behind lost entries, the queue may be fuller than it was when it acknowledged these messages.
+    let share = match context.is_after_loss {
+        true => LengthLimit::NONE,
+        false => slice.length_share(context.partition),
+    };
+    // The error for the later messages of each group that has failed.
+    let mut failed_groups = BTreeMap::new();
     let results = (context.first_ordinal..)
         .zip(messages)
         .map(|(ordinal, message)| {
             let group = message.message_group.as_deref().filter(|_| keeps_order);
-            if group.is_some_and(|group| failed_groups.contains(group)) {
-                return Err(SendError::EarlierMessageFailed);
+            if let Some(error) = group.and_then(|group| failed_groups.get(group)) {
+                return Err(*error);
             }
             if slice.rejects_group_of(message) {
                 return Err(SendError::TooManyGroups);
             }
+            if let Some(bound) = slice.bound_against_send(share, message, context.applied.now) {
+                let error = SendError::QueueFull(bound);
+                failed_groups.extend(group.zip(Some(error)));
+                return Err(error);
+            }
             let name = PackedName::new(context.applied.index, ordinal);
-            let sent = accept(slice, context, name, message, takes_delays)
-                .inspect_err(|_| failed_groups.extend(group))?;
+            let sent = accept(slice, context, name, message, takes_delays).inspect_err(|_| {
+                failed_groups.extend(group.zip(Some(SendError::EarlierMessageFailed)));
+            })?;
             if !sent.duplicate {
                 slice.send(name, message, context.moment, context.level);
             }

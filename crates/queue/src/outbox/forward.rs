@@ -1,12 +1,20 @@
 //! Puts forwarded messages into outboxes, and finds them there.
 
 use super::commands::{Destination, Purpose, Target};
+use super::flows::Flow;
 use super::forwarded::{Forwarded, QUEUE_MESSAGE};
 use super::{Item, Outboxes};
 use crate::ids::{PackedName, QueueId, SubscriptionId};
 
 /// The subscription of forwarded items. A real subscription has a random id.
 const FORWARDED: SubscriptionId = SubscriptionId(*b"forwarded items.");
+
+impl Flow {
+    /// Whether its items have [`Purpose::Forward`].
+    pub fn is_forwarded(&self) -> bool {
+        self.subscription == FORWARDED
+    }
+}
 
 impl Outboxes {
     /// The state of an item with [`Purpose::Forward`].

@@ -201,6 +201,11 @@ impl Outboxes {
         self.flows.iter()
     }
 
+    /// The flows that have items in one outbox.
+    pub fn flows_to(&self, destination: Destination) -> impl Iterator<Item = Flow> {
+        self.flows.of_outbox(destination)
+    }
+
     /// Estimated memory, in bytes.
     pub(crate) fn bytes(&self) -> usize {
         self.item_count * size_of::<Item>()

@@ -343,6 +343,7 @@ impl Partition {
             moment: self.moment(),
             first_ordinal,
             level: self.format_level(),
+            is_after_loss: self.after_loss.is_some(),
         }
     }
 

@@ -213,10 +213,14 @@ impl Partition {
 
     /// The messages of a slice at `now`, which may be ahead of the last entry.
     pub fn counts(&self, queue: QueueId, now: u64) -> Option<Counts> {
-        self.slice(queue).map(|slice| slice.counts(now))
+        let slice = self.slice(queue)?;
+        Some(Counts {
+            limit_used_percent: slice.length_share(self.id).used_percent(slice.length()),
+            ..slice.counts(now)
+        })
     }
 
-    /// Like [`Self::counts`], without ages, noisy groups and quiet counts. Finding those can visit thousands of messages.
+    /// Like [`Self::counts`], without ages, noisy groups, quiet counts and the use of a limit. Finding those can visit thousands of messages.
     pub fn counts_for_polls(&self, queue: QueueId, now: u64) -> Option<Counts> {
         self.slice(queue).map(|slice| slice.counts_for_polls(now))
     }

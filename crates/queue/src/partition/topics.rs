@@ -12,6 +12,7 @@ use crate::command::{Command, Operation};
 use crate::descriptor::QueueKind;
 use crate::format::Feature;
 use crate::ids::{PackedName, QueueId};
+use crate::length_limit::LengthLimit;
 use crate::operation::{accept, deduplicate_standard};
 use crate::outbox::commands::{Deliver, Destination, Publish};
 use crate::outbox::{Accepted, Item, Outboxes};
@@ -211,6 +212,10 @@ impl Partition {
         if is_full && self.after_loss.is_none() {
             return without_effect(Reply::AtCapacity);
         }
+        let share = match self.after_loss {
+            Some(_) => LengthLimit::NONE,
+            None => slice.length_share(partition),
+        };
         let deadline_before = slice.next_deadline(now);
         let (moment, level) = (self.moment(), self.format_level());
         let offset_ms = self.day_offset_ms(now);
@@ -219,9 +224,14 @@ impl Partition {
         let is_fifo = slice.descriptor.kind != QueueKind::Standard;
         let deduplicates = !is_fifo && level.supports(Feature::ExactLimits);
         let mut inserted = 0;
+        let mut waiting = None;
         for (ordinal, (number, message)) in (first_ordinal..).zip(&deliver.messages) {
             if *number <= mark || is_listed(*number) {
                 continue;
+            }
+            if let Some(bound) = slice.bound_against_copy(share, message, now) {
+                waiting = Some((bound, *number));
+                break;
             }
             let name = PackedName::new(index, ordinal);
             if let Some(past) = deliver.pasts.get(number).filter(|_| is_fifo) {
@@ -237,13 +247,22 @@ impl Partition {
         let effects = effects(queue, slice, deadline_before, now);
         self.reindex(queue);
         if let Some((outbox, floor, mut marks)) = split {
-            let numbers = Vec::from_iter(deliver.messages.iter().map(|(number, _)| *number));
+            let numbers = deliver.messages.iter().map(|(number, _)| *number);
+            let is_taken = |number: &u64| waiting.is_none_or(|(_, first)| *number < first);
+            let numbers = Vec::from_iter(numbers.take_while(is_taken));
             marks.add(floor, &numbers);
             self.outboxes.set_split_marks(outbox, deliver.source, marks);
-        } else if !has_gap {
+        } else if !has_gap && inserted > 0 {
             self.outboxes.set_mark(queue, deliver.source, mark);
         }
-        let reply = Reply::Delivered { inserted };
+        let reply = match waiting {
+            None => Reply::Delivered { inserted },
+            Some((bound, first_waiting)) => Reply::QueueFull {
+                bound,
+                first_waiting,
+                inserted,
+            },
+        };
         Outcome { reply, effects }
     }
 

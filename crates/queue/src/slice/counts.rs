@@ -31,6 +31,8 @@ pub struct Counts {
     pub noisy_groups: u64,
     /// The messages outside those groups; on a FIFO queue all messages.
     pub quiet: QuietCounts,
+    /// How much of its share of the [`crate::LengthLimit`] the fullest partition uses, in percent. It can be above 100.
+    pub limit_used_percent: u64,
 }
 
 /// How many messages are in no noisy group, by what they wait for.
@@ -79,6 +81,7 @@ impl Counts {
         self.delayed += more.delayed;
         self.oldest_sent_at = older(self.oldest_sent_at, more.oldest_sent_at);
         self.noisy_groups += more.noisy_groups;
+        self.limit_used_percent = self.limit_used_percent.max(more.limit_used_percent);
         let quiet = &mut self.quiet;
         quiet.visible += more.quiet.visible;
         quiet.in_flight += more.quiet.in_flight;

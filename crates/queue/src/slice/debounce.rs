@@ -59,6 +59,12 @@ impl DebouncedIds {
         (ends_at - now, replaced.map(|wait| wait.name))
     }
 
+    /// The message that a new one with this id would replace.
+    pub fn replaceable(&self, id: &str, now: u64) -> Option<PackedName> {
+        let wait = self.by_id.get(id)?;
+        (now < wait.ends_at).then_some(wait.name)
+    }
+
     fn insert(&mut self, id: Arc<str>, wait: Wait) {
         self.id_bytes += id.len();
         self.by_name.insert(wait.name, Arc::clone(&id));

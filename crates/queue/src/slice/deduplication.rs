@@ -102,6 +102,12 @@ pub(crate) struct Deduplication {
     group_keys: usize,
 }
 
+/// The first message of an id, or else the key under which to remember the id.
+enum Lookup {
+    Known(First),
+    New { key: String, hash: KeyHash },
+}
+
 /// Memory of one id besides its text: 16 bytes in the index, half full; 48 in the order; 32 for the
 /// header of the shared text and rounding.
 const ENTRY_BYTES: usize = 16 * 2 + 48 + 32;
@@ -114,7 +120,8 @@ impl Deduplication {
         })
     }
 
-    fn first(&self, key: &str) -> Option<First> {
+    /// The first message with this key.
+    pub fn first(&self, key: &str) -> Option<First> {
         self.find(KeyHash::of(compared(key)), |found| found == key)
     }
 
@@ -130,6 +137,21 @@ impl Deduplication {
 
     /// The same with the id's group.
     pub fn remember_in_group(&mut self, sent: GroupedId<'_>, message: First) -> Option<First> {
+        match self.look_up(sent) {
+            Lookup::Known(first) => Some(first),
+            Lookup::New { key, hash } => {
+                self.push(key.into(), hash, message);
+                None
+            }
+        }
+    }
+
+    /// Whether [`Self::remember_in_group`] would find a first message.
+    pub fn knows(&self, sent: GroupedId<'_>) -> bool {
+        matches!(self.look_up(sent), Lookup::Known(_))
+    }
+
+    fn look_up(&self, sent: GroupedId<'_>) -> Lookup {
         let (own, other) = match sent.scope {
             DeduplicationScope::Queue => (QUEUE_SEPARATOR, GROUP_SEPARATOR),
             DeduplicationScope::MessageGroup => (GROUP_SEPARATOR, QUEUE_SEPARATOR),
@@ -141,10 +163,7 @@ impl Deduplication {
             .find(hash, |found| compared(found) == wanted)
             .or_else(|| self.first_with(sent, other))
             .or_else(|| self.first_without_group(sent));
-        if first.is_none() {
-            self.push(key.into(), hash, message);
-        }
-        first
+        first.map_or(Lookup::New { key, hash }, Lookup::Known)
     }
 
     /// The first message with this id in this group, whatever the scope was at its send.

@@ -286,6 +286,7 @@ impl Messages {
                 delayed: delayed - noisy.delayed,
                 oldest_sent_at: oldest_quiet.map(|sent_at| sent_at.min(now)),
             },
+            limit_used_percent: 0,
         }
     }
 

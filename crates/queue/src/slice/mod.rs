@@ -18,6 +18,7 @@ mod flow_control;
 mod group_rates;
 mod lease;
 mod leasing;
+mod length;
 pub(crate) mod messages;
 pub(crate) mod move_scan;
 mod occupied;

@@ -115,3 +115,26 @@ pub fn limit_scripts(is_exact: bool) -> impl Strategy<Value = Vec<(i64, Entry)>>
     };
     scripts_of(step, advance)
 }
+
+/// Each length limit with three values. Those of the bytes hold no message, four and nine of one size.
+const LENGTH_LIMITS: [(ExtensionTag, [&str; 3]); 2] = [
+    (QueueOptions::MAX_MESSAGES, ["1", "6", "15"]),
+    (QueueOptions::MAX_BYTES, ["70000", "281332", "700000"]),
+];
+
+/// Entries in which length limits come and go among the other options.
+pub fn length_scripts() -> impl Strategy<Value = Vec<(i64, Entry)>> {
+    let limit = (
+        select(&LENGTH_LIMITS[..]),
+        prop::option::weighted(0.8, 0..3_usize),
+    );
+    let setting = limit
+        .prop_map(|((tag, values), choice)| Setting::QueueOption(tag, choice.map(|at| values[at])));
+    let step = prop_oneof![
+        20 => step_with_options(),
+        8 => vec(sending(), 3..9).prop_map(Step::Send),
+        3 => vec(any::<Index>(), 1..3).prop_map(Step::Delete),
+        5 => setting.prop_map(Step::Configure),
+    ];
+    scripts_of(step, select(vec![0, 0, 1, SECOND, 30 * SECOND, 2 * MINUTE]))
+}

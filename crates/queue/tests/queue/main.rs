@@ -22,6 +22,7 @@ mod handover_model;
 mod handovers;
 mod keyed_timers;
 mod large_batches;
+mod length_limits;
 mod limit_script;
 mod limits;
 mod lost_entries;

@@ -55,6 +55,7 @@ fn sending_with_options() -> impl Strategy<Value = Sending> {
             priority,
             ttl_seconds,
             is_replayed,
+            ignores_length_limit: false,
         };
         sending
     })

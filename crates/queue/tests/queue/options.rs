@@ -33,7 +33,7 @@ pub fn with(
         options: MessageOptions {
             priority,
             ttl_seconds,
-            is_replayed: false,
+            ..MessageOptions::default()
         },
         delay_ms,
         ..grouped("g", text)

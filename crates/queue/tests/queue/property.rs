@@ -7,7 +7,7 @@ use hikyaku_queue::{
 };
 use proptest::prelude::*;
 
-use crate::limit_script::{initial_limits, limit_scripts};
+use crate::limit_script::{initial_limits, length_scripts, limit_scripts};
 use crate::model::Model;
 use crate::option_script::{initial_options, option_scripts};
 use crate::script::{Entry, PARTITION, QUEUES, Script, fair_scripts, scripts};
@@ -496,5 +496,10 @@ proptest! {
     #[test]
     fn agrees_with_the_model_about_byte_limits_and_refunds(options in initial_limits(), script in limit_scripts(true)) {
         play_with_options(Feature::ByteLimits, options, &script, true);
+    }
+
+    #[test]
+    fn agrees_with_the_model_about_length_limits(options in initial_limits(), script in length_scripts()) {
+        play_with_options(Feature::LengthLimits, options, &script, true);
     }
 }

@@ -112,7 +112,8 @@ impl Queue {
         queue
     }
 
-    fn at_level(level: FormatLevel, kind: QueueKind, options: &[(ExtensionTag, &str)]) -> Self {
+    /// The same at any level.
+    pub fn at_level(level: FormatLevel, kind: QueueKind, options: &[(ExtensionTag, &str)]) -> Self {
         let mut queue = Self::new(descriptor(QUEUE, kind));
         queue.set_level_and_day(0, level, 0);
         for (tag, value) in options {

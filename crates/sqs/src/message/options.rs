@@ -22,7 +22,7 @@ pub(super) fn check(
     Ok(MessageOptions {
         priority: priority(attributes, queue)?,
         ttl_seconds: ttl_seconds(attributes, queue, retention_seconds)?,
-        is_replayed: false,
+        ..MessageOptions::default()
     })
 }
 
@@ -32,7 +32,7 @@ pub fn of_delivered(attributes: &MessageAttributes<'_>, queue: QueueOptions) -> 
     MessageOptions {
         priority: priority(attributes, queue).unwrap_or_default(),
         ttl_seconds: ttl_seconds(attributes, queue, u32::MAX).unwrap_or_default(),
-        is_replayed: false,
+        ..MessageOptions::default()
     }
 }
 

@@ -22,6 +22,8 @@ pub struct Definition<Name> {
 pub enum ValueType {
     /// An integer between two bounds, both inclusive.
     Integer(u32, u32),
+    /// A number of bytes from 1 to this bound, which can exceed 32 bits.
+    Bytes(u64),
     /// `true` or `false`, in any letter case.
     Boolean,
     /// One of these strings.

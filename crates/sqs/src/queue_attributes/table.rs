@@ -1,7 +1,7 @@
 //! The table of queue attributes. Validation, defaults, responses, storage of new attributes, and the CLI follow
 //! from it.
 
-use hikyaku_queue::{BATCH_SIZE_MAX, ExtensionTag, QueueOptions, SQS_BATCH_SIZE};
+use hikyaku_queue::{BATCH_SIZE_MAX, ExtensionTag, LengthLimit, QueueOptions, SQS_BATCH_SIZE};
 
 use super::definition::{Definition, ValueType};
 
@@ -99,6 +99,8 @@ attributes! {
     RatePerGroup as "Hikyaku.RatePerGroup": Definition::of(ValueType::Rate).stored_as(QueueOptions::RATE_PER_GROUP),
     DeduplicationSeconds as "Hikyaku.DeduplicationSeconds": Definition::integer(1, 86_400).stored_as(QueueOptions::DEDUPLICATION),
     DebounceSeconds as "Hikyaku.DebounceSeconds": Definition::of(ValueType::Debounce).standard_only().stored_as(QueueOptions::DEBOUNCE),
+    MaxMessages as "Hikyaku.MaxMessages": Definition::integer(1, LengthLimit::MESSAGES_MAX).stored_as(QueueOptions::MAX_MESSAGES),
+    MaxBytes as "Hikyaku.MaxBytes": Definition::of(ValueType::Bytes(LengthLimit::BYTES_MAX)).stored_as(QueueOptions::MAX_BYTES),
     QueueArn: Definition::READ_ONLY,
     CreatedTimestamp: Definition::READ_ONLY,
     LastModifiedTimestamp: Definition::READ_ONLY,

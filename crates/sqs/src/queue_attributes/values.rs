@@ -58,6 +58,13 @@ impl Value {
                     return Err(invalid(reason));
                 }
             },
+            ValueType::Bytes(highest) => match text.parse::<u64>() {
+                Ok(bytes) if (1..=highest).contains(&bytes) => Self::String(bytes.to_string()),
+                Ok(_) | Err(_) => {
+                    let reason = format!("expected a number of bytes from 1 to {highest}");
+                    return Err(invalid(reason));
+                }
+            },
             // Clients in some languages send `True`.
             ValueType::Boolean => {
                 let flag = text.to_ascii_lowercase().parse();

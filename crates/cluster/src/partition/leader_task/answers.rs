@@ -28,7 +28,7 @@ impl LeaderTask {
                 let sent = results.iter().flatten().filter(is_new).count();
                 self.message_rates.count_sent(queue, sent);
             }
-            Reply::Delivered { inserted } => {
+            Reply::Delivered { inserted } | Reply::QueueFull { inserted, .. } => {
                 self.message_rates.count_sent(queue, *inserted as usize);
             }
             Reply::Emitted(results) if !call.fires_ticks() => {

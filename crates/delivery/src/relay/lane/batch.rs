@@ -129,6 +129,27 @@ impl Lane<'_> {
                 spans.finish(self.node, queue);
                 Ok(())
             }
+            Reply::QueueFull {
+                bound,
+                first_waiting,
+                inserted,
+            } => {
+                items.retain(|item| item.number < first_waiting);
+                meter(
+                    self.delivery,
+                    queue,
+                    &items,
+                    &request.operation,
+                    inserted as usize,
+                );
+                spans.discard_from(first_waiting);
+                spans.finish(self.node, queue);
+                Err(Stall::QueueFull {
+                    bound,
+                    first_waiting,
+                    inserted,
+                })
+            }
             Reply::Outdated if self.after.is_some() => Err(Stall::EarlierBatch),
             Reply::Outdated => Err(Stall::Moved),
             Reply::AtCapacity if is_buffer => Err(Stall::BufferFull),

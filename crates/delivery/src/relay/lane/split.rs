@@ -49,7 +49,16 @@ impl Lane<'_> {
             tracing::trace!(target: "crash_point", "handover_part_delivered");
             Ok(())
         });
-        join_all(deliveries).await.into_iter().collect()
+        let stalls = join_all(deliveries)
+            .await
+            .into_iter()
+            .filter_map(Result::err);
+        // The lane advances to the first item that waits for room. It may do so only if every part has all earlier items.
+        let earliest = stalls.min_by_key(|stall| match stall {
+            Stall::QueueFull { first_waiting, .. } => Some(*first_waiting),
+            _ => None,
+        });
+        earliest.map_or(Ok(()), Err)
     }
 
     /// The items that the queue took under earlier generations, and perhaps some more.

@@ -8,6 +8,7 @@ mod fair_shares;
 pub mod fixture;
 mod flow_control;
 mod json_responses;
+mod length_limits;
 mod limits;
 mod moves;
 mod observability;

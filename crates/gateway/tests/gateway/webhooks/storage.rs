@@ -33,6 +33,26 @@ async fn a_dead_letter_stays_in_the_buffer_while_another_tenant_has_no_room_for_
 }
 
 #[tokio::test(crate = "seeded")]
+async fn a_dead_letter_passes_the_length_limit_of_its_queue() {
+    let mut config = GatewayConfig::default();
+    config.topics.allowed_networks = vec!["127.0.0.0/8".parse().unwrap()];
+    let tenants = topics::fixture::Fixture::start_with(config).await;
+    let topic = tenants.topic(ALICE, "events").await;
+    let dead = tenants.queue(BOB, "dead", &topic).await;
+    let limit = json!({ "QueueUrl": "dead", "Attributes": { "Hikyaku.MaxBytes": "1" } });
+    tenants.operate(BOB, "SetQueueAttributes", limit).await;
+    let fixture = Fixture(tenants.0);
+    let redrive = json!({ "RedrivePolicy": { "deadLetterTargetArn": dead } });
+    let (mut receiver, arn) = fixture.confirmed(redrive).await;
+
+    fixture.publish("above the limit").await;
+    receiver.respond(400).await;
+
+    let described = fixture.described(&arn, json!({ "DeadLettered": 1 })).await;
+    assert_eq!(described["DeadLettered"], 1);
+}
+
+#[tokio::test(crate = "seeded")]
 async fn the_rejection_of_a_publish_reveals_neither_the_url_nor_the_whole_arn() {
     let mut config = GatewayConfig::default();
     config.topics.allowed_networks = vec!["127.0.0.0/8".parse().unwrap()];

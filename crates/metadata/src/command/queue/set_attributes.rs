@@ -123,7 +123,7 @@ fn check_group_width(
     let has_it = state.possible_width(asked) as usize == record.descriptor.spread.len();
     match record.kept_width() {
         None | Some(KeptWidth::Restoring | KeptWidth::Handovers) => Ok(()),
-        Some(KeptWidth::Limits | KeptWidth::History) if has_it => Ok(()),
+        Some(KeptWidth::Limits | KeptWidth::History | KeptWidth::LengthLimit) if has_it => Ok(()),
         Some(reason) => Err(AttributeError::KeepsWidth(reason)),
     }
 }

@@ -7,6 +7,7 @@ mod fair;
 mod flights;
 mod generations;
 mod history;
+mod length;
 mod limits;
 mod moves;
 mod numbers;

@@ -42,6 +42,7 @@ impl Queue {
                 .map(|it| self.noisy_groups(it, now).len() as u64)
                 .sum(),
             quiet: self.quiet_counts(now),
+            limit_used_percent: self.limit_used_percent(),
         }
     }
 }

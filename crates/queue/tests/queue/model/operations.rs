@@ -32,11 +32,16 @@ impl Queue {
                 let mut failed_groups = vec![];
                 let sent = named.map(|(ordinal, message)| {
                     let group = message.message_group.as_ref().filter(|_| keeps_order);
-                    if group.is_some_and(|group| failed_groups.contains(&group)) {
-                        return Err(SendError::EarlierMessageFailed);
+                    match failed_groups
+                        .iter()
+                        .find(|(failed, _)| Some(*failed) == group)
+                    {
+                        Some((_, full @ SendError::QueueFull(_))) => return Err(*full),
+                        Some(_) => return Err(SendError::EarlierMessageFailed),
+                        None => {}
                     }
                     self.send(now, Name { ordinal, ..first }, message)
-                        .inspect_err(|_| failed_groups.extend(group))
+                        .inspect_err(|error| failed_groups.extend(group.zip(Some(*error))))
                 });
                 Reply::Sent(sent.collect())
             }
@@ -100,6 +105,11 @@ impl Queue {
     }
 
     fn send(&mut self, now: u64, name: Name, message: &SendMessage) -> Result<Sent, SendError> {
+        if let Some(bound) = self.bound_against(message)
+            && !self.is_duplicate(now, name, message)
+        {
+            return Err(SendError::QueueFull(bound));
+        }
         let takes_delays = self.options().maximum_delay_seconds.is_some();
         let sent = self.accept(now, name, message, takes_delays)?;
         if !sent.duplicate {

@@ -71,9 +71,9 @@ impl Model {
         let new: Vec<_> = named
             .filter(|(_, (number, _))| !is_taken(*number))
             .collect();
-        let Some((_, (last, _))) = new.last() else {
+        if new.is_empty() {
             return Reply::Delivered { inserted: 0 };
-        };
+        }
         if deliver.after.unwrap_or(0) > highest.unwrap_or(0) {
             return Reply::Outdated;
         }
@@ -94,28 +94,43 @@ impl Model {
         }
         queue.pass_time(now);
         queue.used_at = now;
+        let mut numbers = Vec::new();
+        let mut waiting = None;
         for (ordinal, (number, message)) in &new {
             let name = Name {
                 ordinal: *ordinal,
                 ..first
             };
             let deduplicates = !queue.is_fifo() && queue.level.supports(Feature::ExactLimits);
+            if let Some(bound) = queue.bound_against(message)
+                && queue.all_messages().count() > 0
+                && !(deduplicates && queue.is_duplicate(now, name, message))
+            {
+                waiting = Some((bound, *number));
+                break;
+            }
+            numbers.push(*number);
             if let Some(past) = deliver.pasts.get(number) {
                 queue.take_forwarded(now, name, message, past);
             } else if !deduplicates || !queue.accept(now, name, message, false).unwrap().duplicate {
                 queue.insert(now, name, message);
             }
         }
+        let inserted = numbers.len() as u32;
         match deliver.split {
             Some(split) => {
-                let numbers = new.iter().map(|(_, (number, _))| *number).collect();
                 self.split
                     .push(((id, deliver.source, split.address), split.floor, numbers));
             }
-            None => self.taken.push((key, *last)),
+            None => self.taken.extend(numbers.last().map(|last| (key, *last))),
         }
-        Reply::Delivered {
-            inserted: new.len() as u32,
+        match waiting {
+            None => Reply::Delivered { inserted },
+            Some((bound, first_waiting)) => Reply::QueueFull {
+                bound,
+                first_waiting,
+                inserted,
+            },
         }
     }
 }

@@ -3,7 +3,7 @@
 use bytes::Bytes;
 use hikyaku_cluster::{Outgoing, SendFailure, draw_uuids};
 use hikyaku_metadata::QueueRecord;
-use hikyaku_queue::{self as queue, SendError, Sent};
+use hikyaku_queue::{self as queue, LengthBound, SendError, Sent};
 use hikyaku_sqs::actions::send_message::{SendMessage, SendMessageResponse};
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::message::CheckedMessage;
@@ -32,7 +32,10 @@ pub(super) async fn run(request: SendMessage<'_>, call: &Call<'_>) -> Result<Vec
             let response = SendMessageResponse::new(id, message.digests(), sent.sequence);
             Ok(call.answer(&response))
         }
-        Err(SendFailure::Refused(error)) => Err(refusal(&message, error)),
+        Err(SendFailure::Refused(error)) => {
+            storage_quota::release(call, &queue, &message);
+            Err(refusal(&message, &queue, error))
+        }
         Err(SendFailure::Call(error)) => Err(errors::of_call(error)),
     }
 }
@@ -87,14 +90,31 @@ pub(super) fn count_sent(accepted: &[(usize, Sent)], queue: &QueueRecord, call: 
 
 /// The SQS error for a message that the partition refused. The same rules were checked here, but the partition's copy of
 /// the queue's descriptor may be another version.
-pub(super) fn refusal(message: &CheckedMessage<'_>, error: SendError) -> SqsError {
+pub(super) fn refusal(
+    message: &CheckedMessage<'_>,
+    queue: &QueueRecord,
+    error: SendError,
+) -> SqsError {
     match error {
         SendError::NoMessageGroup => SqsError::missing_parameter("MessageGroupId"),
         SendError::NoDeduplicationId => SqsError::missing_deduplication_id(),
         SendError::TooManyGroups => SqsError::too_many_message_groups(),
         SendError::EarlierMessageFailed => SqsError::earlier_entry_failed(),
+        SendError::QueueFull(bound) => SqsError::queue_full(&describe_limit(queue, bound)),
         SendError::DelayOnFifo => {
             SqsError::delay_on_fifo(message.delay.map_or(0, |delay| delay.seconds()))
         }
+    }
+}
+
+/// The name and the value of a length limit. This node's copy of the queue may not have the value yet.
+fn describe_limit(queue: &QueueRecord, bound: LengthBound) -> String {
+    match (
+        queue.options().length.get(bound),
+        queue.descriptor.spread.len(),
+    ) {
+        (None, _) => bound.to_string(),
+        (Some(value), 1) => format!("{bound} = {value}"),
+        (Some(value), width) => format!("{bound} = {value}, divided among {width} partitions"),
     }
 }

@@ -56,7 +56,10 @@ pub(super) async fn run(
                         sent.sequence,
                     ))
                 }
-                Err(SendFailure::Refused(error)) => Err(errors::of_entry(refusal(&message, error))),
+                Err(SendFailure::Refused(error)) => {
+                    storage_quota::release(call, &queue, &message);
+                    Err(errors::of_entry(refusal(&message, &queue, error)))
+                }
                 Err(SendFailure::Call(error)) => Err(errors::of_entry_call(error)),
             }
         });

@@ -40,3 +40,10 @@ pub(crate) async fn admit(
         .map(|it| stored_bytes(call, queue, it) as u64);
     quotas::admit_messages(call, queue.tenant, sizes).await
 }
+
+/// Takes back an admitted message that its queue has rejected. Otherwise the sends to one full queue would use up the
+/// quota of its owner's other queues.
+pub(crate) fn release(call: &Call<'_>, queue: &QueueRecord, message: &CheckedMessage<'_>) {
+    let bytes = stored_bytes(call, queue, message) as u64;
+    call.node.stored_bytes().release(queue.tenant, bytes);
+}

@@ -151,6 +151,7 @@ fn the_protocol_lets_through_what_the_metadata_can_do() {
 fn samples(value_type: ValueType) -> Vec<String> {
     match value_type {
         ValueType::Integer(lowest, highest) => vec![lowest.to_string(), highest.to_string()],
+        ValueType::Bytes(highest) => vec!["1".to_owned(), highest.to_string()],
         ValueType::Boolean => vec!["false".to_owned(), "true".to_owned()],
         ValueType::OneOf(strings) => strings.iter().map(ToString::to_string).collect(),
         ValueType::String => vec!["sample".to_owned()],
