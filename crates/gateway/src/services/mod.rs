@@ -222,7 +222,7 @@ mod tests {
 
     #[test]
     fn other_forms_go_to_the_default_service() {
-        for query in ["", "Action=AssumeRole"] {
+        for query in ["", "Action=GetSessionToken"] {
             let form = Form::parse(query, b"").unwrap();
             assert_eq!(ServiceId::of_form(&form), ServiceId::DEFAULT, "{query}");
         }

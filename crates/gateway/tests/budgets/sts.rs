@@ -17,6 +17,9 @@ fn every_action_keeps_its_budgets() {
                 Action::AssumeRoleWithWebIdentity => json!({
                     "RoleArn": format!("arn:aws:iam::{ACCOUNT}:role/r"), "RoleSessionName": "s".repeat(64), "WebIdentityToken": "t".repeat(20_000),
                 }),
+                Action::AssumeRole => json!({
+                    "RoleArn": format!("arn:aws:iam::{ACCOUNT}:role/r"), "RoleSessionName": "s".repeat(64), "Policy": "p".repeat(1_000_000),
+                }),
             };
             world
                 .measure(action.name(), |_| query("sts", action.name(), &members))

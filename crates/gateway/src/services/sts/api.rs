@@ -10,6 +10,7 @@ use hikyaku_aws::protocol::query::Form;
 use hikyaku_aws::protocol::{Protocol, ServiceError};
 use hikyaku_identity::Rejection;
 use hikyaku_metadata::SESSION_SECONDS;
+use hikyaku_sns::envelope::timestamp;
 use serde::Serialize;
 
 hikyaku_aws::actions! {
@@ -19,6 +20,8 @@ hikyaku_aws::actions! {
         GetCallerIdentity,
         /// Exchanges a token of an OpenID Connect issuer for a session of a role.
         AssumeRoleWithWebIdentity,
+        /// Returns a session of a role, on a server that accepts any credentials.
+        AssumeRole,
     }
 }
 
@@ -28,15 +31,35 @@ impl ApiAction for Action {
     const XML_NAMESPACE: &'static str = "https://sts.amazonaws.com/doc/2011-06-15/";
 }
 
-/// The request of `AssumeRoleWithWebIdentity`.
-pub(crate) struct Exchange<'a> {
+/// A parsed request.
+pub(crate) enum Request<'a> {
+    GetCallerIdentity,
+    AssumeRoleWithWebIdentity(Exchange<'a>),
+    AssumeRole(SessionRequest<'a>),
+}
+
+/// The parameters that both ways to assume a role have.
+pub(crate) struct SessionRequest<'a> {
     pub(super) role: RoleArn,
-    pub(super) session_name: &'a str,
-    pub(super) token: &'a str,
+    pub(super) name: &'a str,
     pub(super) duration_s: Option<u32>,
 }
 
-/// Its response.
+/// The request of `AssumeRoleWithWebIdentity`.
+pub(crate) struct Exchange<'a> {
+    pub(super) session: SessionRequest<'a>,
+    pub(super) token: &'a str,
+}
+
+/// The response of `AssumeRole`.
+#[derive(Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub(super) struct AssumedRole<'a> {
+    pub(super) credentials: Credentials<'a>,
+    pub(super) assumed_role_user: AssumedRoleUser,
+}
+
+/// The response of `AssumeRoleWithWebIdentity`.
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Exchanged<'a> {
@@ -53,7 +76,17 @@ pub(super) struct Credentials<'a> {
     pub(super) access_key_id: &'a str,
     pub(super) secret_access_key: &'a str,
     pub(super) session_token: &'a str,
-    pub(super) expiration: String,
+    pub(super) expiration: Timestamp,
+}
+
+/// A time in whole seconds, with the type that AWS gives it in the encoding of the response.
+#[derive(Serialize)]
+#[serde(untagged)]
+pub(super) enum Timestamp {
+    /// For XML.
+    Iso8601(String),
+    /// For JSON.
+    EpochSeconds(u64),
 }
 
 #[derive(Serialize)]
@@ -71,21 +104,41 @@ pub(crate) struct StsError {
     message: Cow<'static, str>,
 }
 
-impl<'a> Exchange<'a> {
+impl Timestamp {
+    pub(super) fn new(epoch_s: u64, protocol: Protocol) -> Self {
+        if protocol == Protocol::Query {
+            return Self::Iso8601(timestamp(epoch_s * 1000).replace(".000", ""));
+        }
+        Self::EpochSeconds(epoch_s)
+    }
+}
+
+impl<'a> SessionRequest<'a> {
     pub(super) fn parse(form: &'a Form<'_>) -> Result<Self, StsError> {
         let role = Member("roleArn").required(form.get("RoleArn"))?;
         Member("roleArn").length(role, 20, 2048)?;
 
         let member = Member("roleSessionName");
-        let session_name = member.required(form.get("RoleSessionName"))?;
-        member.length(session_name, 2, 64)?;
+        let name = member.required(form.get("RoleSessionName"))?;
+        member.length(name, 2, 64)?;
         let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"_+=,.@-".contains(&byte);
-        member.pattern(
-            session_name,
-            session_name.bytes().all(is_allowed),
-            r"[\w+=,.@-]*",
-        )?;
+        member.pattern(name, name.bytes().all(is_allowed), r"[\w+=,.@-]*")?;
 
+        let invalid_arn = "Request ARN is invalid: expected arn:aws:iam::TENANT_ID:role/NAME, with an id of 12 digits.";
+        Ok(Self {
+            role: RoleArn::parse(role).ok_or_else(|| StsError::validation(invalid_arn))?,
+            name,
+            duration_s: form
+                .get("DurationSeconds")
+                .map(parse_duration)
+                .transpose()?,
+        })
+    }
+}
+
+impl<'a> Exchange<'a> {
+    pub(super) fn parse(form: &'a Form<'_>) -> Result<Self, StsError> {
+        let session = SessionRequest::parse(form)?;
         let token = Member("webIdentityToken").required(form.get("WebIdentityToken"))?;
         // Not `Member::length`, whose error would repeat the token.
         let bound = match token.len() {
@@ -113,16 +166,7 @@ impl<'a> Exchange<'a> {
                 "ProviderId is not supported: only OpenID Connect tokens are accepted.",
             ));
         }
-        let invalid_arn = "Request ARN is invalid: expected arn:aws:iam::TENANT_ID:role/NAME, with an id of 12 digits.";
-        Ok(Self {
-            role: RoleArn::parse(role).ok_or_else(|| StsError::validation(invalid_arn))?,
-            session_name,
-            token,
-            duration_s: form
-                .get("DurationSeconds")
-                .map(parse_duration)
-                .transpose()?,
-        })
+        Ok(Self { session, token })
     }
 }
 
@@ -161,6 +205,14 @@ impl StsError {
             "IDPCommunicationError",
             "The token's key is not among those last retrieved from your identity provider",
         )
+    }
+
+    /// The one response to `AssumeRole` on a server with access keys, whose roles trust only issuers.
+    pub(super) fn assume_role_unsupported() -> Self {
+        let message = "sts:AssumeRole is not supported on a server with access keys. Remove role_arn from the profile \
+                       and use an access key directly, or assume the role with a web identity token \
+                       (web_identity_token_file).";
+        AwsError::new(CommonCode::AccessDenied, message).into()
     }
 
     /// The one response to a valid token that may not assume the role.

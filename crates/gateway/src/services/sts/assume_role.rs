@@ -1,4 +1,6 @@
 //! `AssumeRoleWithWebIdentity`: issues a session, and records the outcome for operators.
+//!
+//! A server that accepts any credentials returns a placeholder instead, also for `AssumeRole`.
 
 use hikyaku_aws::error::{AwsError, CommonCode};
 use hikyaku_aws::policy::Principal;
@@ -7,9 +9,11 @@ use hikyaku_cluster::RequestClass;
 use hikyaku_identity::{Rejection, SESSION_KEY_PREFIX, Session, Token, principal_id};
 use hikyaku_metadata::{IamRoleKey, SealingKeys, TenantId};
 use hikyaku_records::{AUDIT_OK, AuditActor, AuditRecord, AuditTrail};
-use hikyaku_sns::envelope::timestamp;
 
-use super::api::{Action, AssumedRoleUser, Credentials, Exchange, Exchanged, StsError};
+use super::api::{
+    Action, AssumedRole, AssumedRoleUser, Credentials, Exchange, Exchanged, SessionRequest,
+    StsError, Timestamp,
+};
 use super::decision::{Denial, Grant, decide};
 use crate::audit::WEB_IDENTITY;
 use crate::context::RequestContext;
@@ -21,11 +25,14 @@ const DEFAULT_DURATION_S: u32 = 3600;
 /// The characters of a client's text that are logged.
 const LOGGED_MAX: usize = 512;
 
+/// Stands for each secret and claim of a session that no server checks.
+const PLACEHOLDER: &str = "unauthenticated";
+
 type Call<'a> = RequestContext<'a, Action, ()>;
 
 pub(super) async fn run(call: &Call<'_>, request: &Exchange<'_>) -> Result<Vec<u8>, StsError> {
     if call.access.accepts_anyone() {
-        return Ok(placeholder_session(call, request));
+        return Ok(placeholder_exchange(call, &request.session));
     }
     let sealing = call.access.sealing_keys().ok_or_else(|| {
         let message = "This server cannot issue sessions, because it has no sealing key.";
@@ -34,9 +41,9 @@ pub(super) async fn run(call: &Call<'_>, request: &Exchange<'_>) -> Result<Vec<u
     if !call.node.has_recent_catalogue() {
         return Err(AwsError::service_unavailable().into());
     }
-    let tenant =
-        TenantId::parse(request.role.account.as_str()).map_err(|_| StsError::access_denied())?;
-    let role = IamRoleKey::new(tenant, &request.role.name);
+    let tenant = TenantId::parse(request.session.role.account.as_str())
+        .map_err(|_| StsError::access_denied())?;
+    let role = IamRoleKey::new(tenant, &request.session.role.name);
     let token =
         Token::parse(request.token).map_err(|rejection| report(call, request, rejection.into()))?;
     let (grant, duration_s) = authorise(call, request, &token, &role)
@@ -72,7 +79,10 @@ async fn authorise<'t>(
 ) -> Result<(Grant<'t>, u32), Denial> {
     let grant = decide(call.node, token, role).await?;
     let max_s = grant.role.settings.max_session_seconds;
-    let duration_s = request.duration_s.unwrap_or(DEFAULT_DURATION_S.min(max_s));
+    let duration_s = request
+        .session
+        .duration_s
+        .unwrap_or(DEFAULT_DURATION_S.min(max_s));
     if duration_s > max_s {
         return Err(Rejection::Duration(max_s).into());
     }
@@ -98,7 +108,7 @@ fn issue(
         issued_at_s: now_ms / 1000,
         expires_at_s: now_ms / 1000 + u64::from(duration_s),
         role: role.clone(),
-        name: request.session_name.to_owned(),
+        name: request.session.name.to_owned(),
         // 40 characters, as in AWS.
         secret: format!(
             "{:032x}{:08x}",
@@ -124,10 +134,10 @@ fn issue(
             access_key_id: &key_id,
             secret_access_key: &session.secret,
             session_token: &session.seal(sealing, &key_id),
-            expiration: expiration(session.expires_at_s),
+            expiration: Timestamp::new(session.expires_at_s, call.protocol),
         },
         subject_from_web_identity_token: token.subject(),
-        assumed_role_user: assumed_role(request, session.role_id),
+        assumed_role_user: assumed_role(&request.session, session.role_id),
         provider: token.issuer(),
         audience: grant.audience,
     };
@@ -135,41 +145,49 @@ fn issue(
 }
 
 /// A server that accepts any credentials accepts any token, so that an application runs with its production settings.
-fn placeholder_session(call: &Call<'_>, request: &Exchange<'_>) -> Vec<u8> {
-    const PLACEHOLDER: &str = "unauthenticated";
-    let duration_s = u64::from(request.duration_s.unwrap_or(DEFAULT_DURATION_S));
-    let response = Exchanged {
-        credentials: Credentials {
-            access_key_id: "ASIAUNAUTHENTICATED0",
-            secret_access_key: PLACEHOLDER,
-            session_token: PLACEHOLDER,
-            expiration: expiration(call.node.clock().wall_ms() / 1000 + duration_s),
-        },
+fn placeholder_exchange(call: &Call<'_>, request: &SessionRequest<'_>) -> Vec<u8> {
+    call.answer(&Exchanged {
+        credentials: placeholder_credentials(call, request),
         subject_from_web_identity_token: PLACEHOLDER,
         assumed_role_user: assumed_role(request, 0),
         provider: PLACEHOLDER,
         audience: PLACEHOLDER,
-    };
-    call.protocol.answer(call.action, &response)
+    })
 }
 
-fn assumed_role(request: &Exchange<'_>, role_id: u128) -> AssumedRoleUser {
-    let (role, role_id) = (&request.role, principal_id(role_id));
+/// The response of `AssumeRole`. Its credentials work only because the server accepts any.
+pub(super) fn placeholder_session(call: &Call<'_>, request: &SessionRequest<'_>) -> Vec<u8> {
+    call.answer(&AssumedRole {
+        credentials: placeholder_credentials(call, request),
+        assumed_role_user: assumed_role(request, 0),
+    })
+}
+
+fn placeholder_credentials(call: &Call<'_>, request: &SessionRequest<'_>) -> Credentials<'static> {
+    let duration_s = u64::from(request.duration_s.unwrap_or(DEFAULT_DURATION_S));
+    let expires_at_s = call.node.clock().wall_ms() / 1000 + duration_s;
+    Credentials {
+        access_key_id: "ASIAUNAUTHENTICATED0",
+        secret_access_key: PLACEHOLDER,
+        session_token: PLACEHOLDER,
+        expiration: Timestamp::new(expires_at_s, call.protocol),
+    }
+}
+
+fn assumed_role(request: &SessionRequest<'_>, role_id: u128) -> AssumedRoleUser {
+    let role = &request.role;
+    // The ARN of a session omits the path of its role.
+    let role_name = role.name.rsplit('/').next().unwrap_or_default();
     let principal = Principal::session(
         role.account.clone(),
-        &role.name,
-        &role_id,
-        request.session_name,
+        role_name,
+        &principal_id(role_id),
+        request.name,
     );
     AssumedRoleUser {
         assumed_role_id: principal.id().to_owned(),
         arn: principal.to_string(),
     }
-}
-
-/// In whole seconds, as AWS writes it.
-fn expiration(at_s: u64) -> String {
-    timestamp(at_s * 1000).replace(".000", "")
 }
 
 fn audit_record(
@@ -186,8 +204,8 @@ fn audit_record(
         source: (!call.source.client_unknown).then_some(call.source.address),
     };
     let mut record = AuditRecord::new(actor, call.action.name());
-    record.set_detail("role_arn", &request.role);
-    record.set_detail("session", request.session_name);
+    record.set_detail("role_arn", &request.session.role);
+    record.set_detail("session", request.session.name);
     record.set_detail("issuer", token.issuer());
     record
 }
@@ -200,8 +218,11 @@ fn report(call: &Call<'_>, request: &Exchange<'_>, denial: Denial) -> StsError {
         .exchanges
         .count_rejection(reason, call.node.clock().wall_ms())
     {
-        let [role, detail] = [request.role.to_string(), denial.rejection.to_string()]
-            .map(|text| format!("{text:.LOGGED_MAX$}"));
+        let [role, detail] = [
+            request.session.role.to_string(),
+            denial.rejection.to_string(),
+        ]
+        .map(|text| format!("{text:.LOGGED_MAX$}"));
         tracing::info!(reason, role, detail, source = %call.source.address, "web identity token rejected");
     }
     denial.error

@@ -1,6 +1,7 @@
 //! The Security Token Service, which has only the Query protocol.
 //!
 //! Terraform and the AWS CLI call `GetCallerIdentity` first, and SDKs in pods call `AssumeRoleWithWebIdentity`.
+//! A profile with `role_arn` calls `AssumeRole`.
 
 pub(crate) mod api;
 mod assume_role;
@@ -13,7 +14,7 @@ use hikyaku_aws::sigv4::refusal::Refusal;
 use hikyaku_records::AuditRule;
 use serde::Serialize;
 
-use self::api::{Action, Exchange, StsError};
+use self::api::{Action, Exchange, Request, SessionRequest, StsError};
 use crate::audit::Audited;
 use crate::service::{ContextOf, Running, Service};
 
@@ -22,8 +23,7 @@ pub(crate) struct Sts;
 
 impl Service for Sts {
     type Action = Action;
-    /// `None` for `GetCallerIdentity`, which has no parameters.
-    type Request<'a> = Option<Exchange<'a>>;
+    type Request<'a> = Request<'a>;
     type Grant = ();
     type Error = StsError;
 
@@ -31,37 +31,52 @@ impl Service for Sts {
         input: Input<'a>,
         context: &ContextOf<'a, Self>,
     ) -> Result<Self::Request<'a>, Self::Error> {
-        match (context.action, input) {
-            (Action::AssumeRoleWithWebIdentity, Input::Query(form)) => {
-                Exchange::parse(form).map(Some)
+        let Input::Query(form) = input else {
+            unreachable!("STS has only the Query protocol");
+        };
+        match context.action {
+            Action::GetCallerIdentity => Ok(Request::GetCallerIdentity),
+            Action::AssumeRoleWithWebIdentity => {
+                Exchange::parse(form).map(Request::AssumeRoleWithWebIdentity)
             }
-            _ => Ok(None),
+            Action::AssumeRole if context.access.accepts_anyone() => {
+                SessionRequest::parse(form).map(Request::AssumeRole)
+            }
+            Action::AssumeRole => Err(StsError::assume_role_unsupported()),
         }
     }
 
-    /// As in AWS, no policy can deny either action. An exchange needs no signature.
+    /// No policy can deny these actions. An exchange needs no signature.
     async fn authorise<'a>(
-        exchange: &Self::Request<'a>,
+        request: &Self::Request<'a>,
         context: &ContextOf<'a, Self>,
     ) -> Result<Option<()>, Self::Error> {
-        if exchange.is_none() && context.tenant.principal.is_anonymous() {
+        let is_exchange = matches!(request, Request::AssumeRoleWithWebIdentity(_));
+        if !is_exchange && context.tenant.principal.is_anonymous() {
             return Err(Refusal::NoCredentials.to_error().into());
         }
         Ok(None)
     }
 
     fn run<'a>(
-        exchange: Self::Request<'a>,
+        request: Self::Request<'a>,
         context: &'a ContextOf<'a, Self>,
     ) -> Running<'a, Self::Error> {
         Box::pin(async move {
-            let Some(exchange) = exchange else {
-                return Ok(caller_identity(context.protocol, &context.tenant.principal));
-            };
-            let running = assume_role::run(context, &exchange);
-            match context.limiter {
-                Some(limiter) => limiter.exchanges.measure(running).await,
-                None => running.await,
+            match request {
+                Request::GetCallerIdentity => {
+                    Ok(caller_identity(context.protocol, &context.tenant.principal))
+                }
+                Request::AssumeRole(session) => {
+                    Ok(assume_role::placeholder_session(context, &session))
+                }
+                Request::AssumeRoleWithWebIdentity(exchange) => {
+                    let running = assume_role::run(context, &exchange);
+                    match context.limiter {
+                        Some(limiter) => limiter.exchanges.measure(running).await,
+                        None => running.await,
+                    }
+                }
             }
         })
     }
