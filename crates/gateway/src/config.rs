@@ -22,8 +22,9 @@ pub struct GatewayConfig {
     /// The organisation that all accounts belong to, for `aws:PrincipalOrgID` in policies. `None`: no condition on
     /// it can be met.
     pub organisation_id: Option<String>,
-    /// Whether ARNs in requests may have any region. Only for servers that accept any credentials.
-    pub accepts_any_region: bool,
+    /// Whether requests that only emulators of AWS accept are served, such as those with ARNs of any region. Only for
+    /// servers that accept any credentials.
+    pub imitates_emulators: bool,
     /// Whether a client's first use of a queue creates it. Only for servers that accept any credentials, because it
     /// precedes authorisation.
     pub creates_queues: bool,
@@ -117,7 +118,7 @@ impl Default for GatewayConfig {
             cors_origins: Vec::new(),
             region: "us-east-1".to_owned(),
             organisation_id: None,
-            accepts_any_region: false,
+            imitates_emulators: false,
             creates_queues: false,
             limits: GatewayLimits::default(),
             serves_metrics: true,

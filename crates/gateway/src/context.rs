@@ -59,6 +59,8 @@ pub(crate) struct RequestContext<'a, A, G> {
     pub(crate) base_url: &'a str,
     /// The regions that ARNs in the request may have; `None` accepts any.
     pub(crate) accepted_regions: Option<Regions<'a>>,
+    /// Whether requests that only emulators of AWS accept are served.
+    pub(crate) imitates_emulators: bool,
     /// Whether a queue that the request names is created if it does not exist.
     pub(crate) creates_queues: bool,
     /// The region of ARNs in the response.
@@ -100,6 +102,7 @@ impl<'a> RequestContext<'a, (), ()> {
             limiter: self.limiter,
             base_url: self.base_url,
             accepted_regions: self.accepted_regions,
+            imitates_emulators: self.imitates_emulators,
             creates_queues: self.creates_queues,
             region: self.region,
             metrics: self.metrics,

@@ -384,7 +384,7 @@ impl Pipeline<'_> {
         let regions = Regions {
             configured: &gateway.config.region,
             signed: caller.signed_region(self.head),
-            any: gateway.config.accepts_any_region,
+            any: gateway.config.imitates_emulators,
         };
         let signed_region = regions.signed.filter(|_| access.uses_signed_region());
         // A policy that denies a user agent must also see one that is not ASCII.
@@ -409,6 +409,7 @@ impl Pipeline<'_> {
             limiter: Some(&gateway.limiter),
             base_url: str::from_utf8(&base_url).expect("it consists of texts"),
             accepted_regions: Some(regions),
+            imitates_emulators: gateway.config.imitates_emulators,
             creates_queues: gateway.config.creates_queues,
             region: signed_region.unwrap_or(regions.configured),
             metrics: &gateway.metrics,

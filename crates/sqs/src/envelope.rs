@@ -11,4 +11,6 @@ pub struct Envelope<'a> {
     pub trace_header: Option<&'a str>,
     /// The accepted regions: an ARN of another region names no queue here. `None` accepts any.
     pub region: Option<Regions<'a>>,
+    /// Whether `CreateQueue` may repeat its `QueueName` among its attributes, which AWS rejects.
+    pub allows_name_attribute: bool,
 }

@@ -124,6 +124,7 @@ impl Place {
             },
             trace_header: (byte & 16 != 0).then_some("Root=1-2-3"),
             region: None,
+            allows_name_attribute: byte & 32 != 0,
         };
         Self { envelope, facts }
     }

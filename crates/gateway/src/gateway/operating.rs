@@ -104,6 +104,7 @@ impl Gateway {
                 base_url: self.config.public_url.as_deref().unwrap_or(&local),
                 // There is no signature, and an exported queue may have ARNs of any client's region.
                 accepted_regions: None,
+                imitates_emulators: false,
                 creates_queues: false,
                 region: &self.config.region,
                 metrics: &self.metrics,

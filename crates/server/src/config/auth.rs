@@ -21,8 +21,8 @@ pub struct AuthConfig {
     pub accept_any_credentials: bool,
     /// The account that replaces the default tenant in a development server. No key sets it.
     pub account: Option<TenantId>,
-    /// ARNs in requests may have any region, if any credentials are accepted. No key sets it.
-    pub accepts_any_region: bool,
+    /// The server is `hikyaku dev`. No key sets it.
+    pub is_development: bool,
     /// A client's first use of a queue creates it, if any credentials are accepted. No key sets it.
     pub creates_queues: bool,
     /// Only signatures for the configured region are accepted.

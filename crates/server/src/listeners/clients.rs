@@ -126,7 +126,7 @@ fn gateway_config(config: &Config, ports: Ports) -> GatewayConfig {
         cors_origins: config.cors_origins.iter().map(|it| it.0.clone()).collect(),
         region: config.region.clone(),
         organisation_id: config.auth.organisation_id.clone(),
-        accepts_any_region: config.auth.accepts_any_region && config.auth.accept_any_credentials,
+        imitates_emulators: config.auth.is_development && config.auth.accept_any_credentials,
         creates_queues: config.auth.creates_queues && config.auth.accept_any_credentials,
         serves_metrics: config.metrics.on_client_port,
         shown_queues: config.metrics.queues.clone(),

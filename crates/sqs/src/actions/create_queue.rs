@@ -42,13 +42,18 @@ pub struct CreateQueue {
 impl<'a> ActionRequest<'a> for Box<CreateQueue> {
     type Members = WireCreateQueue<'a>;
 
-    fn read(members: WireCreateQueue<'a>, _: Envelope<'a>) -> Result<Self, SqsError> {
+    fn read(members: WireCreateQueue<'a>, envelope: Envelope<'a>) -> Result<Self, SqsError> {
         let name = required("QueueName", members.queue_name.as_ref())?;
+        // serverless-offline-sqs sends the properties of a CloudFormation resource as attributes.
+        let repeated_name = envelope
+            .allows_name_attribute
+            .then_some(("QueueName", name));
         let pairs = members
             .attributes
             .0
             .iter()
-            .map(|(name, value)| (&**name, &**value));
+            .map(|(name, value)| (&**name, &**value))
+            .filter(|pair| Some(*pair) != repeated_name);
         let is_fifo = |(name, value): (&str, &str)| {
             name == QueueAttributeName::FifoQueue.as_str() && value.eq_ignore_ascii_case("true")
         };

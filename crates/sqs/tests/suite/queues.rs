@@ -278,7 +278,7 @@ fn the_path_names_the_queue_when_the_body_does_not() {
     let at = |path| Envelope {
         path,
         trace_header: None,
-        region: None,
+        ..Envelope::default()
     };
     let request =
         Request::from_json(Action::PurgeQueue, b"{}", at("/000000000000/orders")).unwrap();

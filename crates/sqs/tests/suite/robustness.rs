@@ -33,7 +33,7 @@ fn answer(action: Action, body: &[u8], facts: QueueFacts) -> Result<(), SqsError
     let envelope = Envelope {
         path: "/000000000000/orders",
         trace_header: None,
-        region: None,
+        ..Envelope::default()
     };
     let arn = QueueArn::try_parse("arn:aws:sqs:r:000000000000:orders").unwrap();
     match Request::from_json(action, body, envelope)? {

@@ -108,7 +108,7 @@ fn the_trace_of_the_request_is_taken_unless_the_message_has_its_own() {
         let envelope = Envelope {
             path: "/000000000000/q",
             trace_header: Some("Root=header"),
-            region: None,
+            ..Envelope::default()
         };
         let request = Request::from_json(Action::SendMessage, body.as_bytes(), envelope).unwrap();
         let Request::SendMessage(request) = &request else {

@@ -206,7 +206,7 @@ impl Dev {
             "--auto-create-queues requires {ANY_CREDENTIALS}"
         );
         auth.account = self.account_id;
-        auth.accepts_any_region = true;
+        auth.is_development = true;
         auth.creates_queues = self.auto_create_queues;
         let admin_token = match self.expose_console {
             true => secrets::require_admin_token(&mut loaded.config)?,

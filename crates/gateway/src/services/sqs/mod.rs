@@ -34,6 +34,7 @@ impl Service for Sqs {
             path: call.path,
             trace_header: call.trace_header,
             region: call.accepted_regions,
+            allows_name_attribute: call.imitates_emulators,
         };
         Request::parse(call.action, input, envelope)
     }

@@ -67,7 +67,7 @@ fn from_form<T>(
     let envelope = Envelope {
         path,
         trace_header: None,
-        region: None,
+        ..Envelope::default()
     };
     Request::from_query(action, &form, envelope).map(seen)
 }
