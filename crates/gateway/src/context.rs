@@ -17,6 +17,7 @@ use crate::auth::authenticate::Access;
 use crate::auth::tenant::Tenant;
 use crate::config::GatewayLimits;
 use crate::http::client::RequestSource;
+use crate::http::peek::Peek;
 use crate::http::timeouts::Phase;
 use crate::limits::Limiter;
 use crate::limits::connections::CountedConnection;
@@ -41,6 +42,8 @@ pub(crate) struct RequestContext<'a, A, G> {
     pub(crate) source: RequestSource,
     /// The path of the request's URL.
     pub(crate) path: &'a str,
+    /// Present if that is the path for peeks.
+    pub(crate) peek: Option<Peek>,
     /// The `X-Amzn-Trace-Id` header.
     pub(crate) trace_header: Option<&'a str>,
     /// The `User-Agent` header, for conditions in policies.
@@ -93,6 +96,7 @@ impl<'a> RequestContext<'a, (), ()> {
             access: self.access,
             source: self.source,
             path: self.path,
+            peek: self.peek,
             trace_header: self.trace_header,
             user_agent: self.user_agent,
             access_key: self.access_key,

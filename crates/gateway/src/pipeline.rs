@@ -50,6 +50,7 @@ use crate::http::action_output::ActionOutput;
 use crate::http::client::Client;
 use crate::http::connection::{RequestBody, Response};
 use crate::http::detach::POLL_BODY_BYTES_MAX;
+use crate::http::peek::{Peek, implied_form};
 use crate::http::responses::{response_of, success};
 use crate::http::route::Route;
 use crate::http::timeouts::Phase;
@@ -278,8 +279,8 @@ impl Pipeline<'_> {
         } else if target.action.is_some() {
             Input::Json(&body)
         } else {
-            form =
-                Form::parse(query, &body).map_err(|error| self.charge_failure(&caller, error))?;
+            let body = implied_form(self.head).unwrap_or(&body);
+            form = Form::parse(query, body).map_err(|error| self.charge_failure(&caller, error))?;
             target.service = ServiceId::of_form(&form);
             if form.get("ContentType") == Some("JSON") {
                 target.protocol = Protocol::QueryJson;
@@ -400,6 +401,7 @@ impl Pipeline<'_> {
             granted: None,
             source: self.client.source,
             path: self.head.uri.path(),
+            peek: Peek::of(self.head, request.input),
             trace_header: self.header("x-amzn-trace-id"),
             user_agent: user_agent.as_deref(),
             access_key: caller.access_key_id(),

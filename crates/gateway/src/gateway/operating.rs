@@ -95,6 +95,7 @@ impl Gateway {
                     encrypted: true,
                 },
                 path: "/",
+                peek: None,
                 trace_header: None,
                 user_agent: None,
                 access_key: Some("operator"),

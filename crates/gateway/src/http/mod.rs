@@ -8,6 +8,7 @@ pub(crate) mod cors;
 pub(crate) mod detach;
 pub(crate) mod link;
 pub(crate) mod listener;
+pub(crate) mod peek;
 pub(crate) mod responses;
 pub(crate) mod route;
 pub(crate) mod timeouts;

@@ -6,6 +6,7 @@ use http::Method;
 use http::header::{ACCEPT, CONTENT_TYPE, HeaderName};
 use http::request::Parts;
 
+use super::peek::implied_form;
 use super::unsupported::UnsupportedApi;
 use crate::services::ActionId;
 
@@ -76,6 +77,7 @@ impl Route {
                 _ if request.method == Method::GET && names_action(request) => {
                     Self::Query(query_protocol(request))
                 }
+                _ if implied_form(request).is_some() => Self::Query(query_protocol(request)),
                 _ => Self::Unknown,
             };
         }

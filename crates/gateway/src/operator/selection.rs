@@ -10,7 +10,7 @@ use hikyaku_admin_api::{Message, ScanProgress, Selection, SkippedMessage, WaitsF
 use hikyaku_cluster::{Page, PeekedMessage, Position, UnreadableMessage};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{ChosenMessage, Limit, Name, PartitionId, PeekFilter, Place};
-use hikyaku_sqs::actions::receive_message::{CheckedReceive, Delivery};
+use hikyaku_sqs::actions::receive_message::CheckedReceive;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::message::stored::{MessageId, StoredMessage};
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName;
@@ -19,6 +19,7 @@ use hikyaku_sqs::queue_name::QueueName;
 use super::call::Call;
 use super::consumption::present_consumer;
 use super::error::of_operation;
+use crate::services::sqs::actions::peek::delivery_of;
 use crate::services::sqs::errors;
 
 /// The maximum number of messages in one response.
@@ -242,24 +243,12 @@ pub(super) fn decode(peeked: &PeekedMessage, call: &Call<'_>) -> Option<Message>
     let source = source
         .and_then(QueueName::try_new)
         .map(|name| call.arn(name));
-    let mut stored = match &peeked.unreadable {
+    let stored = match &peeked.unreadable {
         Some(unreadable) => placeholder(unreadable),
         None => StoredMessage::decode(&peeked.body).ok()?,
     };
-    if let Some(name) = peeked.redriven {
-        let sent = hikyaku_queue::MessageId(stored.id.0);
-        stored.id = MessageId(sent.redriven(peeked.partition, name).0);
-    }
-    let received = CheckedReceive::with_all_attributes().present(Delivery {
-        receipt_handle: String::new(),
-        stored,
-        sent_ms: peeked.sent_at_ms,
-        receive_count: peeked.receive_count,
-        first_received_ms: peeked.first_received_at_ms.unwrap_or(0),
-        sequence_number: None,
-        dead_letter_source: source.as_ref(),
-        is_expired: peeked.is_expired,
-    });
+    let delivery = delivery_of(peeked, stored, source.as_ref());
+    let received = CheckedReceive::with_all_attributes().present(delivery);
     let mut message: Message = serde_json::to_value(received)
         .and_then(serde_json::from_value)
         .expect("a message has the fields of a received one");

@@ -17,6 +17,7 @@ use hikyaku_sqs::request::{Envelope, Request};
 use self::call::{Call, GrantedQueue};
 use crate::audit::Audited;
 use crate::context::RequestContext;
+use crate::http::peek::after_peek_path;
 use crate::limits::tenant_limits::admit_request;
 use crate::service::{Running, Service, unknown_target};
 
@@ -31,7 +32,7 @@ impl Service for Sqs {
 
     fn parse<'a>(input: Input<'a>, call: &Call<'a>) -> Result<Request<'a>, SqsError> {
         let envelope = Envelope {
-            path: call.path,
+            path: after_peek_path(call.path).unwrap_or(call.path),
             trace_header: call.trace_header,
             region: call.accepted_regions,
             allows_name_attribute: call.imitates_emulators,

@@ -6,6 +6,7 @@
 pub(crate) mod attributes;
 pub(super) mod create_queue;
 mod dead_letter_target;
+pub(crate) mod peek;
 mod queue_options;
 mod queue_policy;
 mod storage_quota;
@@ -68,7 +69,10 @@ pub(crate) fn run<'a>(request: Request<'a>, call: &'a Call<'a>) -> Running<'a, S
         Request::ListQueueTags(request) => Box::pin(list_queue_tags::run(request, call)),
         Request::ListQueues(request) => Box::pin(list_queues::run(request, call)),
         Request::PurgeQueue(request) => Box::pin(purge_queue::run(request, call)),
-        Request::ReceiveMessage(request) => Box::pin(receive_message::run(request, call)),
+        Request::ReceiveMessage(request) => match call.peek {
+            Some(options) => Box::pin(peek::run(request, options, call)),
+            None => Box::pin(receive_message::run(request, call)),
+        },
         Request::RemovePermission(request) => Box::pin(remove_permission::run(request, call)),
         Request::SendMessage(request) => Box::pin(send_message::run(request, call)),
         Request::SendMessageBatch(request) => Box::pin(send_message_batch::run(request, call)),
