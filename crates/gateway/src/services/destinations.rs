@@ -1,6 +1,5 @@
 //! What subscriptions, rules and schedules share about the queues, topics and buses that they name.
 
-use hikyaku_aws::arn::Arn;
 use hikyaku_aws::error::AwsError;
 use hikyaku_delivery::address::Address;
 use hikyaku_delivery::records::require_feature;
@@ -26,26 +25,6 @@ impl<A, G> RequestContext<'_, A, G> {
         });
         if is_missing && self.delivery.log_limit.allows(tenant) {
             tracing::warn!(%tenant, owner, queue = arn, "the dead-letter queue does not exist, so failed deliveries are dropped");
-        }
-    }
-
-    /// A server without access keys shows each resource in the region that a request is signed for. A destination in the
-    /// `home` region of the resource that names it follows along.
-    pub(crate) fn in_shown_region(&self, arn: &str, home: &str) -> String {
-        let is_signed = self
-            .accepted_regions
-            .is_some_and(|regions| regions.signed.is_some());
-        match Arn::parse(arn) {
-            Some(parts)
-                if parts.region == home && is_signed && self.access.uses_signed_region() =>
-            {
-                Arn {
-                    region: self.region,
-                    ..parts
-                }
-                .to_string()
-            }
-            Some(_) | None => arn.to_owned(),
         }
     }
 }

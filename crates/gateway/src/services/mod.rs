@@ -5,6 +5,7 @@
 mod destinations;
 pub(crate) mod events;
 mod protections;
+mod regions;
 pub(crate) mod scheduler;
 pub(crate) mod sns;
 pub(crate) mod sqs;

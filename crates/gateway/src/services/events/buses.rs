@@ -35,7 +35,7 @@ pub(super) async fn create(
     warn_of_dead_letter_queue(call, &settings);
     Ok(CreatedBus {
         event_bus_arn: bus_arn(call.region, &call.tenant.account, name),
-        settings,
+        settings: in_shown_region(call, settings),
     })
 }
 
@@ -154,11 +154,20 @@ pub(super) fn list(call: &Call<'_>, prefix: &str, page: &Page) -> Result<Buses, 
     })
 }
 
+/// The settings of a bus with its dead-letter queue as the caller sees it.
+fn in_shown_region(call: &Call<'_>, mut settings: BusSettings) -> BusSettings {
+    let config = settings.dead_letter_config.as_mut();
+    if let Some(arn) = config.and_then(|config| config.arn.as_mut()) {
+        *arn = call.in_shown_region(arn);
+    }
+    settings
+}
+
 fn without_times(call: &Call<'_>, name: &str, settings: BusSettings) -> BusDescription {
     BusDescription {
         name: name.to_owned(),
         arn: bus_arn(call.region, &call.tenant.account, name),
-        settings,
+        settings: in_shown_region(call, settings),
         ..BusDescription::default()
     }
 }

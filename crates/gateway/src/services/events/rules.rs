@@ -163,13 +163,6 @@ async fn check_target(call: &Call<'_>, target: &Target) -> Result<(), EventsErro
     Ok(())
 }
 
-/// The region in which a rule was written.
-fn home_region(rule: &RuleRecord) -> String {
-    Rule::decode(&rule.definition)
-        .map(|rule| rule.region)
-        .unwrap_or_default()
-}
-
 pub(super) fn describe(
     call: &Call<'_>,
     record: &RuleRecord,
@@ -247,7 +240,6 @@ fn is_same_resource(one: &str, other: &str) -> bool {
 pub(super) async fn targets(call: &Call<'_>, page: &Page) -> Result<Targets, EventsError> {
     let mut targets = Vec::new();
     let rule = call.resources().existing_rule()?;
-    let home = home_region(rule);
     for text in rule.targets.values() {
         let stored = StoredTarget::decode(text).ok_or_else(unreadable)?;
         let target = Box::pin(target_inputs::decrypt_unless_lost(call.node, stored)).await;
@@ -257,7 +249,7 @@ pub(super) async fn targets(call: &Call<'_>, page: &Page) -> Result<Targets, Eve
             .as_mut()
             .and_then(|config| config.arn.as_mut());
         for arn in dead_letter.into_iter().chain([&mut target.arn]) {
-            *arn = call.in_shown_region(arn, &home);
+            *arn = call.in_shown_region(arn);
         }
         targets.push(target);
     }

@@ -36,7 +36,7 @@ pub(super) async fn get(call: &Call<'_>, arn: &ScheduleArn) -> Result<Value, Sch
 pub(super) fn in_shown_region(call: &Call<'_>, mut schedule: Schedule) -> Schedule {
     let target = &mut schedule.target;
     for arn in target.dead_letter_arn.iter_mut().chain([&mut target.arn]) {
-        *arn = call.in_shown_region(arn, &schedule.region);
+        *arn = call.in_shown_region(arn);
     }
     schedule
 }

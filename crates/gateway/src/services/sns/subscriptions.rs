@@ -173,8 +173,10 @@ async fn find_or_add(
         if let Some(existing) =
             subscriptions.find(|it| it.owner == new.owner && is_same(&it.endpoint, &new.endpoint))
         {
-            if !SubscriptionAttributes(&existing.attributes)
-                .agree_with(SubscriptionAttributes(&new.attributes), given.keys())
+            let current = in_shown_region(call, existing.attributes.clone());
+            let wanted = in_shown_region(call, new.attributes.clone());
+            if !SubscriptionAttributes(&current)
+                .agree_with(SubscriptionAttributes(&wanted), given.keys())
             {
                 return Err(SnsError::invalid_attribute(
                     "Subscription already exists with different attributes",
@@ -273,11 +275,19 @@ async fn check_attributes(
 }
 
 /// The endpoint of a subscription, without a password.
-fn listed_endpoint(call: &Call<'_>, topic: &QueueRecord, record: &SubscriptionRecord) -> String {
-    call.in_shown_region(
-        &shown_endpoint(record.endpoint.as_str()),
-        &call.home_arn(topic).region,
-    )
+fn listed_endpoint(call: &Call<'_>, record: &SubscriptionRecord) -> String {
+    call.in_shown_region(&shown_endpoint(record.endpoint.as_str()))
+}
+
+/// The attributes of a subscription with its dead-letter queue as the caller sees it.
+fn in_shown_region(
+    call: &Call<'_>,
+    mut attributes: BTreeMap<String, String>,
+) -> BTreeMap<String, String> {
+    if let Some(policy) = attributes.get_mut(REDRIVE) {
+        *policy = call.document_in_shown_region(policy);
+    }
+    attributes
 }
 
 /// Ends the subscription, if it exists. The link only deactivates it, and sends a token that restores it.
@@ -397,7 +407,7 @@ pub(super) async fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError
                 {
                     url.clone()
                 }
-                Endpoint::Url(_) | Endpoint::Queue(_) => listed_endpoint(call, topic, record),
+                Endpoint::Url(_) | Endpoint::Queue(_) => listed_endpoint(call, record),
             },
         ),
         ("SubscriptionPrincipal", record.principal.clone()),
@@ -407,14 +417,7 @@ pub(super) async fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError
             record.is_authenticated.to_string(),
         ),
     ];
-    let mut all = own.describe();
-    if let (Some(queue), Some(policy)) = (own.dead_letter_queue(), all.get_mut(REDRIVE)) {
-        let stored = queue.to_string();
-        *policy = policy.replace(
-            &stored,
-            &call.in_shown_region(&stored, &call.home_arn(topic).region),
-        );
-    }
+    let mut all = in_shown_region(call, own.describe());
     all.extend(always.map(|(name, value)| (name.to_owned(), value)));
     if let Some(status) = replays::status(call, record).await? {
         all.insert("ReplayStatus".to_owned(), status.to_owned());
@@ -465,7 +468,7 @@ pub(super) fn list(
             },
             owner: record.owner.to_string(),
             protocol: protocol_of(record).name(),
-            endpoint: listed_endpoint(call, &topic, record),
+            endpoint: listed_endpoint(call, record),
             topic_arn: arn.to_string(),
         })
     });

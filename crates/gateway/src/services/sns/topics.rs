@@ -56,7 +56,8 @@ pub(crate) async fn create(
     for _ in 0..ATTEMPTS {
         if let Some(existing) = call.node.catalogue().topic(call.tenant.id, name) {
             let arn = call.topic_arn(&existing);
-            if !attributes_of(&existing).agree_with(&given, &arn) {
+            let current = in_shown_region(call, attributes_of(&existing));
+            if !current.agree_with(&in_shown_region(call, given), &arn) {
                 return Err(SnsError::invalid_attribute(
                     "Topic already exists with different attributes",
                 ));
@@ -83,6 +84,14 @@ pub(crate) async fn create(
         call.refresh().await?;
     }
     Err(AwsError::throttled().into())
+}
+
+/// The attributes of a topic with the ARNs in its policy as the caller sees them.
+fn in_shown_region(call: &Call<'_>, mut attributes: TopicAttributes) -> TopicAttributes {
+    if let Some(policy) = attributes.0.get_mut("Policy") {
+        *policy = call.document_in_shown_region(policy);
+    }
+    attributes
 }
 
 /// Deletes the topic, if it exists.
@@ -133,8 +142,8 @@ pub(super) fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError> {
             SubscriptionState::Deleted { .. } => deleted += 1,
         }
     }
-    let mut all =
-        attributes_of(&topic).describe(&call.topic_arn(&topic), [confirmed, pending, deleted]);
+    let mut all = in_shown_region(call, attributes_of(&topic))
+        .describe(&call.topic_arn(&topic), [confirmed, pending, deleted]);
     let now_ms = call.node.clock().wall_ms();
     if let Some(mut start_ms) = topic.history_start_ms(now_ms) {
         // A creation in the future was dated by wrong clocks. No replay could start there.

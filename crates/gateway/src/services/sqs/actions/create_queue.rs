@@ -81,8 +81,21 @@ async fn read(
 /// Refuses an existing queue with other attributes or tags.
 fn check(request: &CreateQueue, existing: &QueueRecord, call: &Call<'_>) -> Result<(), SqsError> {
     let current = attributes::of_record(existing);
-    request.check_existing(&current, &existing.tags)?;
+    request
+        .check_existing(&current, &existing.tags)
+        .or_else(|error| {
+            // The client may repeat the policy as `GetQueueAttributes` has returned it.
+            let shown = with_shown_policy(&current, call).ok_or(error)?;
+            request.check_existing(&shown, &existing.tags)
+        })?;
     dead_letter_target::check_regions(call, &request.asked, Some(&current))
+}
+
+/// The attributes with the ARNs in their policy as the caller sees them; `None` without a valid policy.
+fn with_shown_policy(attributes: &QueueAttributes, call: &Call<'_>) -> Option<QueueAttributes> {
+    let policy = call.document_in_shown_region(attributes.policy()?);
+    let changes = AttributeChanges::parse([("Policy", policy.as_str())]).ok()?;
+    attributes.with(&changes).ok()
 }
 
 async fn create(request: &CreateQueue, call: &Call<'_>) -> Result<(), SqsError> {

@@ -11,6 +11,13 @@ use crate::services::sqs::actions::attributes;
 use crate::services::sqs::call::Call;
 use crate::services::sqs::errors;
 
+/// The attributes whose JSON names resources.
+const DOCUMENTS_WITH_ARNS: [QueueAttributeName; 3] = [
+    QueueAttributeName::Policy,
+    QueueAttributeName::RedrivePolicy,
+    QueueAttributeName::RedriveAllowPolicy,
+];
+
 pub(super) async fn run(
     request: GetQueueAttributes<'_>,
     call: &Call<'_>,
@@ -48,7 +55,12 @@ pub(super) async fn run(
         traffic,
         skipped,
     };
-    let attributes = selection.of(&description);
+    let mut attributes = selection.of(&description);
+    for (name, value) in &mut attributes {
+        if DOCUMENTS_WITH_ARNS.contains(name) {
+            *value = call.document_in_shown_region(value);
+        }
+    }
     let reports_encryption = attributes
         .iter()
         .any(|(name, value)| *name == QueueAttributeName::SqsManagedSseEnabled && value == "true");
