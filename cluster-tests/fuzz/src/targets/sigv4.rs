@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use hikyaku_aws::sigv4::key::AccessKey;
 use hikyaku_aws::sigv4::refusal::Refusal;
-use hikyaku_aws::sigv4::{Claim, Policy, RequestHead};
+use hikyaku_aws::sigv4::{Claim, Policy, RequestHead, unverified_region, unverified_service};
 use zeroize::Zeroizing;
 
 use crate::memory::Bound;
@@ -110,6 +110,7 @@ impl<'a> Request<'a> {
     }
 
     fn judge(&self, keys: &[AccessKey]) -> Result<(), Refusal> {
+        self.assert_scope_needs_no_escapes();
         let head = RequestHead {
             method: self.method,
             path: self.path,
@@ -131,6 +132,18 @@ impl<'a> Request<'a> {
             return Err(Refusal::UnknownAccessKey);
         }
         claim.bind(key)?.verify(self.body)
+    }
+
+    /// Responses repeat the region and the service of a signature that nobody has verified.
+    fn assert_scope_needs_no_escapes(&self) {
+        let header = self.header("authorization");
+        let header = header.and_then(|value| std::str::from_utf8(value).ok());
+        let region = unverified_region(header, self.query);
+        let service = unverified_service(header, self.query);
+        for field in region.into_iter().chain(service) {
+            let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"-_".contains(&byte);
+            assert!(field.len() <= 64 && field.bytes().all(is_plain), "{field}");
+        }
     }
 
     fn header(&self, name: &str) -> Option<&'a [u8]> {

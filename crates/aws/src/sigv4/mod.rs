@@ -49,7 +49,7 @@ use refusal::Refusal;
 use scope::Scope;
 pub use scope::{EXPIRES_LIMIT_S, Policy, SKEW_LIMIT_MS};
 pub use signer::Signer;
-pub use unverified::unverified_region;
+pub use unverified::{unverified_region, unverified_service};
 
 /// A well-formed and timely signature whose key is not known yet.
 pub struct Claim {

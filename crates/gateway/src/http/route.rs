@@ -36,7 +36,7 @@ pub(crate) enum Route {
     Query(Protocol),
     /// A target in the JSON protocol that is no action of any service.
     UnknownTarget(String),
-    /// An AWS API that is known, but not served.
+    /// An AWS API that is not served.
     Unsupported(UnsupportedApi),
     /// Nothing that is served here.
     Unknown,
@@ -45,12 +45,29 @@ pub(crate) enum Route {
 impl Route {
     /// Finds a request's route. JSON and Query are served at any path, so they take precedence over REST.
     pub(crate) fn of(request: &Parts) -> Self {
-        match Self::by_protocol(request) {
-            route @ (Self::Query(_) | Self::UnknownTarget(_) | Self::Unknown) => {
-                UnsupportedApi::of_signature(request).map_or(route, Self::Unsupported)
+        let route = Self::by_protocol(request);
+        let unsupported = match &route {
+            Self::Query(_) => {
+                // A REST request without a content type has this route too.
+                let is_query =
+                    is_form(request) || names_action(request) || implied_form(request).is_some();
+                UnsupportedApi::of_signature(request, is_query)
             }
-            route => route,
-        }
+            Self::UnknownTarget(target) => UnsupportedApi::of_signature(request, false)
+                .or_else(|| UnsupportedApi::of_unsigned_target(request, target)),
+            // The REST paths of services overlap: many have `/tags`.
+            Self::Rest(_) | Self::Unsupported(_) | Self::Unknown => {
+                UnsupportedApi::of_signature(request, false)
+            }
+            Self::Live
+            | Self::Ready
+            | Self::Health
+            | Self::Metrics
+            | Self::Reset
+            | Self::Certificate(_)
+            | Self::Json(_) => None,
+        };
+        unsupported.map_or(route, Self::Unsupported)
     }
 
     fn by_protocol(request: &Parts) -> Self {

@@ -1,124 +1,144 @@
-//! The APIs that clients of ours also call, and that are not served. Their clients get an error that names the API.
+//! Recognises requests for AWS APIs that are not served. Their clients get an error that names the API.
+//!
+//! Only the head of a request is read, and its signature is not verified.
+
+mod encoding;
+mod services;
 
 use hikyaku_aws::error::{AwsError, CommonCode};
-use hikyaku_aws::protocol::{Protocol, Reply};
-use hikyaku_events::error::EventsError;
-use hikyaku_sns::error::SnsError;
+use hikyaku_aws::protocol::Reply;
+use hikyaku_aws::protocol::json::JSON_CONTENT_TYPE;
+use hikyaku_aws::sigv4::unverified_service;
 use http::request::Parts;
 
-/// The name of the error.
+use self::encoding::Encoding;
+use crate::services::SIGNING_NAMES;
+
+/// The name of the error in metrics.
 pub(crate) const ERROR_NAME: &str = CommonCode::UnknownOperation.shape().name;
 
-/// An API that is recognised by the paths or the signatures of its requests.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum UnsupportedApi {
-    Pipes,
-    Schemas,
-    Cbor,
-    /// An entry of [`SERVICES`], and the protocol of the request.
-    Service(usize, Protocol),
+/// How the targets of the served APIs begin, in any of their versions.
+const OWN_TARGETS: [&str; 3] = ["AmazonSQS", "AmazonSNS", "AWSEvents"];
+
+/// The longest name of a service in a path or a target, in bytes.
+const NAME_BYTES_MAX: usize = 128;
+
+/// The error for a request to an API that is not served.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) struct UnsupportedApi {
+    error: AwsError,
+    encoding: Encoding,
 }
 
-const OTHER_ENDPOINT: &str = "Set this endpoint only for SQS, SNS, EventBridge, Scheduler and STS.";
-
-/// The services that deployment tools call first: the signing name, the name, and what to do instead.
-const SERVICES: [(&str, &str, &str); 7] = [
-    (
-        "iam",
-        "IAM",
-        "Targets and schedules need no role: give any role ARN, and set create_role = false in Terraform modules.",
-    ),
-    (
-        "cloudformation",
-        "CloudFormation",
-        "Create resources with Terraform, an SDK, or `hikyaku apply`.",
-    ),
-    (
-        "logs",
-        "CloudWatch Logs",
-        "Set create_log_delivery = false in Terraform modules.",
-    ),
-    (
-        "ssm",
-        "Systems Manager",
-        "The CDK cannot deploy here: use Terraform, an SDK, or `hikyaku apply`.",
-    ),
-    ("lambda", "Lambda", "Run handlers with `hikyaku worker`."),
-    ("kms", "KMS", OTHER_ENDPOINT),
-    ("monitoring", "CloudWatch", OTHER_ENDPOINT),
-];
-
 impl UnsupportedApi {
+    /// The API that a path belongs to.
     pub(crate) fn of_path(path: &str) -> Option<Self> {
-        if path.starts_with("/service/") && path.contains("/operation/") {
-            return Some(Self::Cbor);
+        if let Some(service) = cbor_service(path) {
+            let api = format!("The CBOR protocol of {service}");
+            return Some(Self::unknown_operation(&api, Encoding::Cbor));
+        }
+        if services::SSO_PATHS.contains(&path) {
+            return Some(Self::not_offered(services::SSO, Encoding::RestJson));
         }
         match path.strip_prefix("/v1/")?.split('/').next()? {
-            "pipes" => Some(Self::Pipes),
-            "discover" | "discoverers" | "policy" | "registries" => Some(Self::Schemas),
+            "pipes" => Self::of_related_service("pipes"),
+            "discover" | "discoverers" | "policy" | "registries" => {
+                Self::of_related_service("schemas")
+            }
             _ => None,
         }
     }
 
-    /// The service that a request is signed for, if it is one of [`SERVICES`]. The signature is not verified.
-    pub(crate) fn of_signature(request: &Parts) -> Option<Self> {
-        let header = |name: &str| request.headers.get(name)?.to_str().ok();
-        let signed = header("authorization")?.split('/').nth(3)?;
-        let service = SERVICES.iter().position(|(name, ..)| *name == signed)?;
-        let protocol = match header("x-amz-target") {
-            Some(_) => Protocol::Json11,
-            None if header("content-type")
-                .is_some_and(|value| value.contains("form-urlencoded")) =>
-            {
-                Protocol::Query
-            }
-            None => Protocol::RestJson,
-        };
-        Some(Self::Service(service, protocol))
+    /// The service that a request is signed for, unless it is served. `is_query`: whether it has the Query protocol.
+    pub(crate) fn of_signature(request: &Parts, is_query: bool) -> Option<Self> {
+        let service = signed_service(request).filter(|name| !SIGNING_NAMES.contains(name))?;
+        // Tools such as curl and Postman guess a signing name, and a server without access keys serves their forms.
+        if is_query && services::xml_encoding(service).is_none() {
+            return None;
+        }
+        Self::of_related_service(service).or_else(|| {
+            Some(Self::not_offered(
+                service,
+                encoding_of(request, service, is_query),
+            ))
+        })
+    }
+
+    /// The service in an `X-Amz-Target` header, for the operations that SDKs do not sign, such as Cognito's.
+    pub(crate) fn of_unsigned_target(request: &Parts, target: &str) -> Option<Self> {
+        let (service, _) = target.rsplit_once('.')?;
+        let is_own = OWN_TARGETS.iter().any(|own| service.starts_with(own));
+        (is_name(service) && !is_own && signed_service(request).is_none())
+            .then(|| Self::not_offered(service, encoding_of(request, service, false)))
     }
 
     /// The error, in the API's own protocol.
     pub(crate) fn reply(self, request_id: &str) -> Reply {
-        let name = match self {
-            Self::Pipes => "EventBridge Pipes",
-            Self::Schemas => "EventBridge Schemas",
-            Self::Cbor => "The CBOR protocol of EventBridgeV2",
-            Self::Service(service, protocol) => {
-                let (_, name, advice) = SERVICES[service];
-                let message = format!("{name} is not offered by this endpoint. {advice}");
-                let error = SnsError::from(AwsError::new(CommonCode::InvalidAction, message));
-                return Reply::error(protocol, request_id, &error);
-            }
+        self.encoding.reply(request_id, self.error)
+    }
+
+    /// The parts of EventBridge that have an API of their own.
+    fn of_related_service(signing_name: &str) -> Option<Self> {
+        let api = match signing_name {
+            "pipes" => "EventBridge Pipes",
+            "schemas" => "EventBridge Schemas",
+            _ => return None,
         };
-        let message = format!("{name} is not supported by this endpoint.");
-        if self == Self::Cbor {
-            return cbor_error(request_id, &message);
-        }
-        let error = EventsError::from(AwsError::new(CommonCode::UnknownOperation, message));
-        Reply::error(Protocol::RestJson, request_id, &error)
+        Some(Self::unknown_operation(api, Encoding::RestJson))
+    }
+
+    fn unknown_operation(api: &str, encoding: Encoding) -> Self {
+        let message = format!("{api} is not supported by this endpoint.");
+        let error = AwsError::new(CommonCode::UnknownOperation, message);
+        Self { error, encoding }
+    }
+
+    fn not_offered(service: &str, encoding: Encoding) -> Self {
+        let error = AwsError::new(CommonCode::InvalidAction, services::rejection(service));
+        Self { error, encoding }
     }
 }
 
-fn cbor_error(request_id: &str, message: &str) -> Reply {
-    const MAP_OF_TWO: u8 = 0xa2;
-    const TEXT_WITH_LENGTH_BYTE: u8 = 0x78;
-    let mut body = vec![MAP_OF_TWO];
-    for text in ["__type", ERROR_NAME, "message", message] {
-        let length = u8::try_from(text.len()).expect("the texts are short constants");
-        body.extend([TEXT_WITH_LENGTH_BYTE, length]);
-        body.extend(text.bytes());
+fn encoding_of(request: &Parts, service: &str, is_query: bool) -> Encoding {
+    if cbor_service(request.uri.path()).is_some() && request.headers.contains_key("smithy-protocol")
+    {
+        return Encoding::Cbor;
     }
-    let headers = [
-        ("x-amzn-RequestId", request_id),
-        ("Content-Type", "application/cbor"),
-        ("smithy-protocol", "rpc-v2-cbor"),
-    ];
-    let headers = headers.map(|(name, value)| (name, value.to_owned())).into();
-    Reply {
-        status: 400,
-        headers,
-        body,
+    if request.headers.contains_key("x-amz-target") {
+        return match header(request, "content-type") {
+            Some(JSON_CONTENT_TYPE) => Encoding::Json10,
+            Some(content_type) if content_type.contains("cbor") => Encoding::Cbor11,
+            Some(_) | None => Encoding::Json11,
+        };
     }
+    match services::xml_encoding(service) {
+        // S3 Control has the signing name of S3, but not its errors.
+        Some(Encoding::S3) if request.headers.contains_key("x-amz-account-id") => Encoding::RestXml,
+        // The second version of SES has the signing name of the first.
+        Some(Encoding::Query) if !is_query => Encoding::RestJson,
+        Some(encoding) => encoding,
+        None => Encoding::RestJson,
+    }
+}
+
+/// The name in `/service/NAME/operation/OPERATION`.
+fn cbor_service(path: &str) -> Option<&str> {
+    let (service, _) = path.strip_prefix("/service/")?.split_once("/operation/")?;
+    is_name(service).then_some(service)
+}
+
+/// Whether a text from a client may be the name of a service, which needs no escapes in any encoding.
+fn is_name(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || b"._-".contains(&byte);
+    (1..=NAME_BYTES_MAX).contains(&text.len()) && text.bytes().all(is_allowed)
+}
+
+fn signed_service(request: &Parts) -> Option<&str> {
+    unverified_service(header(request, "authorization"), request.uri.query())
+}
+
+fn header<'a>(request: &'a Parts, name: &str) -> Option<&'a str> {
+    request.headers.get(name)?.to_str().ok()
 }
 
 #[cfg(test)]
@@ -128,8 +148,16 @@ mod tests {
     #[test]
     fn a_cbor_request_gets_a_cbor_error() {
         let api = UnsupportedApi::of_path("/service/EventBridgeV2/operation/PutEvents");
-        let expected = b"\xa2\x78\x06__type\x78\x19UnknownOperationException\x78\x07message\
-            \x78\x45The CBOR protocol of EventBridgeV2 is not supported by this endpoint.";
+        let expected = b"\xa2\x79\0\x06__type\x79\0\x19UnknownOperationException\x79\0\x07message\
+            \x79\0\x45The CBOR protocol of EventBridgeV2 is not supported by this endpoint.";
         assert_eq!(api.unwrap().reply("id").body, expected);
+    }
+
+    #[test]
+    fn only_a_plain_name_is_repeated() {
+        for name in ["", "<a>", "a%0D", &"a".repeat(129)] {
+            let path = format!("/service/{name}/operation/Get");
+            assert_eq!(UnsupportedApi::of_path(&path), None, "{name}");
+        }
     }
 }
