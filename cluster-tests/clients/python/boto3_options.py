@@ -128,3 +128,19 @@ class Options(Suite):
         self.assertEqual(attributes["ReplayStatus"], "Completed")
         error = self.refused("InvalidState", 400, sns.delete_topic, TopicArn=topic)
         self.assertIsInstance(error, sns.exceptions.InvalidStateException)
+
+    def test_messages_that_were_published_during_a_removed_replay_arrive(self):
+        archive = '{"MessageRetentionPeriod": "1"}'
+        topic = fresh_topic(".fifo", FifoTopic="true", ContentBasedDeduplication="true", ArchivePolicy=archive)
+        sns.publish(TopicArn=topic, Message="archived", MessageGroupId="g")
+        url = fresh_fifo_queue()
+        policy = json.dumps({"PointType": "Timestamp", "StartingPoint": "2020-01-01T00:00:00Z"})
+        arn = subscribe(topic, url, RawMessageDelivery="true", ReplayPolicy=policy)
+        sns.publish(TopicArn=topic, Message="during", MessageGroupId="g")
+        sns.set_subscription_attributes(SubscriptionArn=arn, AttributeName="ReplayPolicy", AttributeValue="{}")
+        sns.publish(TopicArn=topic, Message="after", MessageGroupId="g")
+        arrived = bodies(take(url, 1))
+        while "after" not in arrived:
+            arrived += bodies(take(url, 1))
+        # The replay may have copied the archived message before it was removed.
+        self.assertIn(arrived, (["during", "after"], ["archived", "during", "after"]))

@@ -241,6 +241,8 @@ const CASES: &[Case] = cases! {
         |seed| recovery::from_stale_metadata(seed, 5);
     "long::scenario_a_frozen_leader_that_wakes_an_hour_later_delivers_nothing_twice" =>
         relay::source_leader_is_frozen;
+    "scenario_a_removed_replay_delivers_what_it_has_withheld_after_a_failover" =>
+        scenarios::removed_replay::leader_fails_after_removal;
     "scenario_a_subscriber_that_is_down_delays_no_other" =>
         relay::target_is_down;
     "long::scenario_pipelined_batches_arrive_once_and_in_order_while_leaders_fail" =>

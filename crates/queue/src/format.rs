@@ -117,6 +117,7 @@ features! {
     25 FifoHandover: "A FIFO queue can change its partitions, and recognises repeated sends across a change of its `DeduplicationScope`.",
     26 ConvertedIds: "A change of `DeduplicationScope` also keeps the deduplication ids from before level 25.",
     27 LengthLimits: "A queue can limit the number and the size of the messages that it holds.",
+    27 WithheldPublishes: "A subscription gets the messages that were published during its replay, even if the replay is removed or replaced.",
 }
 
 impl FormatLevel {

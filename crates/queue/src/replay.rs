@@ -27,7 +27,8 @@ pub struct ReplayOrder {
     pub target: Option<QueueId>,
     /// The most messages per second, over all partitions.
     pub rate: Option<u32>,
-    /// Whether an operator has stopped it.
+    /// Whether an operator has stopped it. A partition also sets it once the order of a subscription is removed, and then
+    /// copies only the messages that the replay has withheld.
     pub is_cancelled: bool,
 }
 
@@ -38,7 +39,7 @@ pub struct ReplayPage {
     pub order: ReplayOrder,
     /// The cursor: the last name that earlier steps have passed.
     pub after: Name,
-    /// Messages with higher names came after the order.
+    /// Messages with higher names were withheld from the subscription, which gets them whatever the period is.
     pub last_before_order: Name,
     /// The bodies, in order.
     pub names: Vec<Name>,

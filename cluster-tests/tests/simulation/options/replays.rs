@@ -200,15 +200,22 @@ impl Archive {
     /// Subscribes a new queue, which is to get the whole archive and then what is published later. Returns its URL.
     pub async fn subscribe(&self, client: &mut Client, queue: &str) -> String {
         let url = client.create_queue(queue, json!({})).await;
+        self.start_replay(client, queue).await;
+        url
+    }
+
+    /// Subscribes a queue with a replay of the whole archive. Returns the subscription's ARN.
+    pub async fn start_replay(&self, client: &mut Client, queue: &str) -> String {
         let policy = json!({ "PointType": "Timestamp", "StartingPoint": self.start });
         let policy = policy.to_string();
         retry("Subscribe", async || {
             let form = subscription(&self.arn, &queue_arn(queue))
                 .with_attributes(&[("RawMessageDelivery", "true"), ("ReplayPolicy", &policy)]);
-            anyhow::Ok(client.connect().await?.query(form).await?)
+            let response = client.connect().await?.query(form).await?;
+            let arn = query::text(&response, "SubscriptionArn").context("no SubscriptionArn")?;
+            anyhow::Ok(arn.into_owned())
         })
-        .await;
-        url
+        .await
     }
 
     async fn publish(&self, client: &mut Client, batch: &[Outgoing]) -> anyhow::Result<()> {
@@ -218,10 +225,32 @@ impl Archive {
     }
 }
 
+/// Removes the `ReplayPolicy` of a subscription.
+pub async fn remove_replay(client: &mut Client, subscription_arn: &str) {
+    retry("SetSubscriptionAttributes", async || {
+        let form = Form::new("SetSubscriptionAttributes")
+            .with("SubscriptionArn", subscription_arn)
+            .with("AttributeName", "ReplayPolicy")
+            .with("AttributeValue", "{}");
+        anyhow::Ok(client.connect().await?.query(form).await?)
+    })
+    .await;
+}
+
 /// Empties a queue, which has to deliver exactly these messages, each under one id and in the order of its group.
 pub async fn consume(
     client: &mut Client,
     url: &str,
+    numbers: &[usize],
+) -> BTreeMap<usize, Received> {
+    consume_after(client, url, 0..0, numbers).await
+}
+
+/// Like [`consume`], but any of the `optional` messages may precede the others of its group.
+pub async fn consume_after(
+    client: &mut Client,
+    url: &str,
+    optional: Range<usize>,
     numbers: &[usize],
 ) -> BTreeMap<usize, Received> {
     let mut consumed = BTreeMap::<usize, Received>::new();
@@ -235,8 +264,13 @@ pub async fn consume(
                 continue;
             }
             let mut group = numbers.iter().filter(|it| *it % GROUPS == number % GROUPS);
-            let next = group.find(|it| !consumed.contains_key(it));
-            assert_eq!(Some(&number), next, "the next of its group in {url}");
+            if optional.contains(&number) {
+                let is_late = group.any(|later| consumed.contains_key(later));
+                assert!(!is_late, "{url} has message {number} after a later one");
+            } else {
+                let next = group.find(|it| !consumed.contains_key(it));
+                assert_eq!(Some(&number), next, "the next of its group in {url}");
+            }
             consumed.insert(number, message.clone());
         }
         client.delete(url, &batch).await;

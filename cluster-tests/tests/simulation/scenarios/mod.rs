@@ -27,6 +27,7 @@ pub mod pipelining;
 pub mod power;
 pub mod recovery;
 pub mod relay;
+pub mod removed_replay;
 pub mod restart_clocks;
 pub mod restored_schedules;
 pub mod slowness;

@@ -8,8 +8,8 @@ use hikyaku_metadata::{
     Attributes, Feature, QueueRecord, ReplaceReplay, SetAttributes, SetAttributesError,
 };
 use hikyaku_queue::{
-    HeldOutage, Name, Operation, PartitionId, QueueId, QueueOptions, ReplayOrder, ReplayPage,
-    ReplayState, ReplayStep, Reply, STEP_MS_MAX, SubscriptionId,
+    HeldOutage, Name, Operation, PartitionId, QueueId, QueueOptions, ReplayOrder, ReplayState,
+    ReplayStep, Reply, STEP_MS_MAX, SubscriptionId,
 };
 
 use crate::Delivery;
@@ -36,6 +36,8 @@ pub struct RunningReplay {
 pub struct HistoryPage {
     /// The replay.
     pub order: ReplayOrder,
+    /// See [`hikyaku_queue::ReplayPage::last_before_order`].
+    pub last_before_order: Name,
     /// Each with its name, its time of day in ms since the epoch, and its body.
     pub messages: Vec<(Name, u64, Bytes)>,
     /// When the oldest message of the history was sent, in ms since the epoch.
@@ -143,7 +145,7 @@ impl Delivery {
             {
                 at_ms = page.order.from_ms;
             }
-            if latest_time_ms(&page, outage, *name, at_ms) >= page.order.from_ms {
+            if latest_time_ms(outage, *name, at_ms) >= page.order.from_ms {
                 at_ms = at_ms.max(page.order.from_ms);
             }
             if self.node.keys().open_unless_lost(&mut body).await.is_err() {
@@ -153,6 +155,7 @@ impl Delivery {
         }
         Some(HistoryPage {
             order: page.order,
+            last_before_order: page.last_before_order,
             oldest_ms: page.oldest_ms,
             now_ms: handle.ticks_due_until_ms()?,
             step: ReplayStep {
@@ -206,11 +209,7 @@ impl Delivery {
 }
 
 /// The latest time at which a message with the time of day `at_ms` may have been sent, by the clock that ordered the replay.
-fn latest_time_ms(page: &ReplayPage, outage: Option<HeldOutage>, name: Name, at_ms: u64) -> u64 {
-    // Messages that are published during a replay reach its subscription in no other way, whatever the clocks show.
-    if name > page.last_before_order {
-        return u64::MAX;
-    }
+fn latest_time_ms(outage: Option<HeldOutage>, name: Name, at_ms: u64) -> u64 {
     outage
         .filter(|outage| name.index >= outage.first_index)
         .map_or(at_ms, |outage| {
@@ -223,32 +222,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_messages_of_the_hold_or_after_the_order_may_be_later_than_their_date() {
+    fn only_messages_of_the_hold_may_be_later_than_their_date() {
         let name = |index| Name { index, ordinal: 0 };
-        let page = ReplayPage {
-            order: ReplayOrder {
-                id: SubscriptionId([1; 16]),
-                started_ms: 60_000,
-                from_ms: 60_000,
-                until_ms: None,
-                target: None,
-                rate: None,
-                is_cancelled: false,
-            },
-            after: name(0),
-            last_before_order: name(2),
-            names: Vec::new(),
-            stepped_times_ms: Vec::new(),
-            oldest_ms: None,
-            is_last: true,
-        };
         let outage = HeldOutage {
             first_index: 2,
             length_ms: 60_000,
         };
-        let times =
-            |outage| [1, 2, 3].map(|index| latest_time_ms(&page, outage, name(index), 1_000));
-        assert_eq!(times(Some(outage)), [1_000, 61_500, u64::MAX]);
-        assert_eq!(times(None), [1_000, 1_000, u64::MAX]);
+        let times = |outage| [1, 2].map(|index| latest_time_ms(outage, name(index), 1_000));
+        assert_eq!(times(Some(outage)), [1_000, 61_500]);
+        assert_eq!(times(None), [1_000, 1_000]);
     }
 }

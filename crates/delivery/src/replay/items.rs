@@ -108,14 +108,19 @@ async fn for_subscription(
     };
     let plan = slots.run_once(node, tenant, parse).await?;
     let mut subscriptions = plan.subscriptions.iter();
-    let subscription =
-        subscriptions.find(|it| it.is_confirmed && it.record.replay() == Some(page.order))?;
+    // Another order in a stale catalogue may come with an older filter. In a current one it must not fail the replay,
+    // because the partition would forget which messages it has withheld.
+    let subscription = subscriptions.find(|planned| {
+        let is_recent = is_current || planned.record.replay() == Some(page.order);
+        planned.record.key.id == page.order.id && planned.is_confirmed && is_recent
+    })?;
     let subscriptions = std::slice::from_ref(subscription);
     // `None` fails the replay; `Some(None)` passes the message over.
     let item_of = |index: usize| {
         let (name, stored_ms, body) = &page.messages[index];
         let publication = Publication::decode(body)?;
-        if !is_in_period(&page.order, published_ms(&publication, *stored_ms)) {
+        let is_withheld = *name > page.last_before_order;
+        if !is_withheld && !is_in_period(&page.order, published_ms(&publication, *stored_ms)) {
             return Some(None);
         }
         let (arn, message) = (publication.topic_arn(), publication.message());

@@ -4,8 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use crate::Allowances;
+use hikyaku_cluster::Node;
 use hikyaku_cluster::extension::{Job, JobLimits, Step};
-use hikyaku_metadata::{GroupKey, TenantId};
+use hikyaku_metadata::{GroupKey, SubscriptionState, TenantId};
 use hikyaku_queue::ReplayItem;
 use hikyaku_queue::{ReplayOrder, ReplayStep, Report};
 use tokio::time::{Instant, sleep_until, timeout};
@@ -136,7 +137,7 @@ impl ReplayJob {
             allowances.cancel();
             return Some(Step::Stalled(None));
         }
-        if is_failure {
+        if is_failure && !has_unsubscribed(node, &order) {
             warn_of_failure(delivery, &parties, "its queue is missing or denies it");
         }
         self.taken = Some((order, copies));
@@ -191,6 +192,13 @@ impl ReplayJob {
             self.delivery.report_deliveries(&source, report).await.ok();
         }
     }
+}
+
+/// Whether the order is that of a subscription that has ended, and so wants no more messages.
+fn has_unsubscribed(node: &Node, order: &ReplayOrder) -> bool {
+    let subscription = node.catalogue().subscription(order.id);
+    order.target.is_none()
+        && subscription.is_none_or(|record| record.state != SubscriptionState::Confirmed)
 }
 
 /// A subscription gets what is published during its replay only through that replay.

@@ -383,6 +383,7 @@ impl Partition {
         }
         let outage = self.held_outage();
         let (mut deadline_before, mut regrouped) = (None, Vec::new());
+        let level = self.format_level();
         match (descriptor.state, self.slices.get_mut(&queue)) {
             (QueueState::Deleted, _) => {
                 self.remove_slice(queue);
@@ -407,7 +408,7 @@ impl Partition {
                 {
                     regrouped.push(queue);
                 }
-                slice.put_descriptor(descriptor, now, outage);
+                slice.put_descriptor(descriptor, now, outage, level);
                 slice.reset_turn(self.applied.index);
                 slice.start_ordered_task(self.applied.index);
                 self.discard_unwanted_copies(queue, is_purged);

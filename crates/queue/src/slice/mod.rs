@@ -36,6 +36,7 @@ mod turn;
 mod turn_state;
 
 use crate::descriptor::{Descriptor, QueueKind};
+use crate::format::FormatLevel;
 use crate::held_time::HeldOutage;
 use crate::ids::{MoveTaskId, PackedName};
 use crate::messages::expiries::Expiries;
@@ -52,7 +53,6 @@ use debounce::DebouncedIds;
 use deduplication::Deduplication;
 pub(crate) use messages::Messages;
 use option_state::OptionState;
-use replay::Replay;
 use scan_position::{SCAN_START, ScanPosition};
 use standard::Standard;
 
@@ -101,7 +101,8 @@ impl Slice {
             expired: 0,
         };
         slice.update_retention_start(now);
-        slice.apply_options(now, None);
+        // The level only decides what becomes of earlier replays, and a new slice has none.
+        slice.apply_options(now, None, FormatLevel::FIRST);
         slice
     }
 
@@ -259,7 +260,13 @@ impl Slice {
     }
 
     /// Replaces the descriptor by a newer one. The slice must have been advanced to `now`.
-    pub fn put_descriptor(&mut self, newer: Descriptor, now: u64, outage: Option<HeldOutage>) {
+    pub fn put_descriptor(
+        &mut self,
+        newer: Descriptor,
+        now: u64,
+        outage: Option<HeldOutage>,
+        level: FormatLevel,
+    ) {
         let purged = newer.purge_epoch > self.descriptor.purge_epoch;
         self.clear_usage();
         let mut leases = Vec::new();
@@ -303,7 +310,7 @@ impl Slice {
                 fifo.set_scope(dedup_scope, self.descriptor.keeps_all_ids());
             }
         }
-        self.apply_options(now, outage);
+        self.apply_options(now, outage, level);
         self.keep_leases(leases);
     }
 
@@ -318,7 +325,7 @@ impl Slice {
     }
 
     /// Follows the options and the replay orders of the descriptor.
-    fn apply_options(&mut self, now: u64, outage: Option<HeldOutage>) {
+    fn apply_options(&mut self, now: u64, outage: Option<HeldOutage>, level: FormatLevel) {
         let options = QueueOptions::of(&self.descriptor.extensions);
         let is_exact = self.descriptor.has_exact_limits() && options.limits.is_any();
         if options.on_expiry.is_none() {
@@ -338,19 +345,8 @@ impl Slice {
         state.occupied = is_exact.then(|| state.occupied.take().unwrap_or_default());
         let limits_before = state.options.limits;
         state.options = options;
-        let mut before = std::mem::take(&mut state.replays);
-        for order in ReplayOrder::all_in(&self.descriptor.extensions) {
-            let known = before.remove(&order.id);
-            let known = known.filter(|it| it.order.started_ms == order.started_ms);
-            let mut replay = known.unwrap_or_else(|| Replay::start(order, &state.history, outage));
-            replay.order = order;
-            if order.is_cancelled {
-                replay.stop(ReplayState::Cancelled);
-            } else if options.history_seconds.is_none() {
-                replay.stop(ReplayState::Failed);
-            }
-            state.replays.insert(order.id, replay);
-        }
+        let orders = ReplayOrder::all_in(&self.descriptor.extensions);
+        state.follow_replay_orders(orders, outage, level);
         if options.history_seconds.is_none() {
             state.history = History::default();
         }

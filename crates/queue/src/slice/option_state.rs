@@ -6,11 +6,14 @@ use std::collections::BTreeMap;
 
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
+use crate::format::{Feature, FormatLevel};
+use crate::held_time::HeldOutage;
 use crate::ids::SubscriptionId;
 use crate::messages::history::History;
 use crate::messages::keyed_timers::KeyedTimers;
 use crate::messages::scheduled::ScheduledMessages;
 use crate::options::{Priority, QueueOptions};
+use crate::replay::{ReplayOrder, ReplayState};
 use crate::slice::debounce::DebouncedIds;
 use crate::slice::deduplication::Deduplication;
 use crate::slice::messages::Messages;
@@ -33,7 +36,7 @@ pub(crate) struct OptionState {
     pub scheduled: ScheduledMessages,
     pub timers: KeyedTimers,
     pub history: History,
-    /// One for each order in the descriptor.
+    /// One for each order in the descriptor, and for each removed order that had withheld messages.
     pub replays: BTreeMap<SubscriptionId, Replay>,
     /// That of the queue's rate, until it is full again.
     pub bucket: Option<TokenBucket>,
@@ -63,6 +66,43 @@ impl OptionState {
 
     pub fn is_replaying(&self) -> bool {
         self.replays.values().any(Replay::is_running)
+    }
+
+    /// Starts, replaces and stops replays according to the orders of a new descriptor, whose options it already has.
+    pub fn follow_replay_orders(
+        &mut self,
+        orders: Vec<ReplayOrder>,
+        outage: Option<HeldOutage>,
+        level: FormatLevel,
+    ) {
+        let has_history = self.options.history_seconds.is_some();
+        let keeps_withheld = has_history && level.supports(Feature::WithheldPublishes);
+        let mut before = std::mem::take(&mut self.replays);
+        for order in orders {
+            let mut replay = match before.remove(&order.id) {
+                Some(known) if known.is_started_by(&order) => Replay { order, ..known },
+                replaced => {
+                    let mut new = Replay::start(order, &self.history, outage);
+                    let withheld = replaced.and_then(|old| old.withheld_after(&self.history));
+                    if let Some(after) = withheld.filter(|_| keeps_withheld) {
+                        new.include_withheld(after, &self.history);
+                    }
+                    new
+                }
+            };
+            if order.is_cancelled {
+                replay.stop(ReplayState::Cancelled);
+            } else if !has_history {
+                replay.stop(ReplayState::Failed);
+            }
+            self.replays.insert(order.id, replay);
+        }
+        if keeps_withheld {
+            let removed = before.into_values();
+            let unfinished = removed.filter_map(|replay| replay.without_order(&self.history));
+            self.replays
+                .extend(unfinished.map(|replay| (replay.order.id, replay)));
+        }
     }
 
     /// The messages of a priority other than the default, made if there are none.

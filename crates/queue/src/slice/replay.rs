@@ -3,11 +3,14 @@
 //! New messages follow a subscription's replay, in order and each once. While the replay is far behind, publishes skip the
 //! subscription, and the replay finds them in the history. Once it has caught up with what its leader saw, it fixes its end.
 //! Later publishes are held, and are appended after its last step. So it ends however fast messages are published.
+//!
+//! The publishes that have skipped a subscription are *withheld* until its replay copies them. They outlast the replay's
+//! order: the next order copies them too, and without one the replay goes on with them alone.
 
 use crate::coded::fields;
 use crate::held_time::HeldOutage;
 use crate::ids::PackedName;
-use crate::messages::history::History;
+use crate::messages::history::{History, Span};
 use crate::replay::{ReplayItem, ReplayOrder, ReplayPage, ReplayState};
 
 /// The most publishes that are held. With more, the replay has to catch up again.
@@ -24,7 +27,7 @@ pub(crate) struct Replay {
     pub cursor: PackedName,
     /// The last name that it is to pass; `None` while it follows the end of the history.
     pub end: Option<PackedName>,
-    /// Messages with higher names came after the order.
+    /// Messages with higher names were withheld, by this order or by one that it has replaced.
     pub last_before_order: PackedName,
     /// Publishes after `end`.
     pub held: Vec<ReplayItem>,
@@ -55,6 +58,57 @@ impl Replay {
             copied: 0,
             remaining: history.count(span),
         }
+    }
+
+    /// Whether the order is the one that started it.
+    pub fn is_started_by(&self, order: &ReplayOrder) -> bool {
+        let is_removed = self.order.target.is_none() && self.order.is_cancelled;
+        self.order.started_ms == order.started_ms && !is_removed
+    }
+
+    /// The name after which its subscription still lacks withheld messages; `None` if it lacks none.
+    pub fn withheld_after(&self, history: &History) -> Option<PackedName> {
+        let after = self.cursor.max(self.last_before_order);
+        let last = match self.order.until_ms {
+            Some(_) => self.end?,
+            None => history.last(),
+        };
+        (self.is_running() && self.order.target.is_none() && after < last).then_some(after)
+    }
+
+    /// Makes a replay that has just started also copy the messages that an earlier one has withheld.
+    pub fn include_withheld(&mut self, after: PackedName, history: &History) {
+        self.cursor = match self.is_running() {
+            true => self.cursor.min(after),
+            false => after,
+        };
+        self.state = ReplayState::Running;
+        self.last_before_order = after;
+        self.end = self.order.until_ms.map(|_| history.last());
+        self.remaining = history.count(Span {
+            after: self.cursor,
+            through: history.last(),
+        });
+    }
+
+    /// What remains of it once its order is removed: a replay of only the withheld messages, if there are any.
+    pub fn without_order(self, history: &History) -> Option<Self> {
+        let after = self.withheld_after(history)?;
+        if self.order.is_cancelled {
+            return Some(self);
+        }
+        let mut rest = Self {
+            order: ReplayOrder {
+                until_ms: None,
+                is_cancelled: true,
+                ..self.order
+            },
+            cursor: after,
+            held: Vec::new(),
+            ..self
+        };
+        rest.include_withheld(after, history);
+        Some(rest)
     }
 
     pub fn is_running(&self) -> bool {

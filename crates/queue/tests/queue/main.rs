@@ -38,6 +38,7 @@ mod partition;
 mod pipelined_deliveries;
 mod processing;
 mod property;
+mod replay_changes;
 mod replays;
 mod restore;
 mod script;

@@ -38,7 +38,7 @@ pub fn order(from_ms: u64, until_ms: u64) -> ReplayOrder {
 }
 
 /// A subscription's replay, which new messages follow.
-fn open_ended(from_ms: u64) -> ReplayOrder {
+pub fn open_ended(from_ms: u64) -> ReplayOrder {
     ReplayOrder {
         until_ms: None,
         target: None,
@@ -56,19 +56,19 @@ pub fn item(name: Name) -> ReplayItem {
 }
 
 /// A queue or topic with a history.
-struct Source {
-    host: Queue,
+pub struct Source {
+    pub host: Queue,
     /// Applies the same commands, unless a test exceeds the limits of outboxes.
     model: Option<Model>,
-    now: u64,
+    pub now: u64,
     /// Every message with the time in its body.
-    sent: Vec<(Name, u64)>,
+    pub sent: Vec<(Name, u64)>,
     /// What the destination has taken, in order.
-    taken: Vec<(Name, Purpose)>,
+    pub taken: Vec<(Name, Purpose)>,
 }
 
 impl Source {
-    fn new(kind: QueueKind) -> Self {
+    pub fn new(kind: QueueKind) -> Self {
         let host = Queue::with_options(kind, &[HISTORY, LONG_DELAYS]);
         Self {
             host,
@@ -86,7 +86,7 @@ impl Source {
         source
     }
 
-    fn apply(&mut self, operation: Operation) -> Reply {
+    pub fn apply(&mut self, operation: Operation) -> Reply {
         let mut command = self.host.command(operation);
         command.not_after = self.now;
         let reply = self.host.apply_command(self.now, command.clone());
@@ -106,7 +106,11 @@ impl Source {
     }
 
     fn set_order(&mut self, order: ReplayOrder) {
-        let orders = ReplayOrder::encode_all(vec![order]);
+        self.set_orders(vec![order]);
+    }
+
+    pub fn set_orders(&mut self, orders: Vec<ReplayOrder>) {
+        let orders = ReplayOrder::encode_all(orders);
         self.host
             .descriptor
             .extensions
@@ -132,7 +136,7 @@ impl Source {
         ));
     }
 
-    fn publish(&mut self, count: u32) {
+    pub fn publish(&mut self, count: u32) {
         let route = Route {
             overflow: Default::default(),
             messages: u32::MAX,
@@ -184,11 +188,13 @@ impl Source {
     }
 
     /// The step that a leader makes of the next page.
-    fn read(&self, max: usize) -> Option<ReplayStep> {
+    pub fn read(&self, max: usize) -> Option<ReplayStep> {
         let page = self.host.partition.replay_page(QUEUE, ID, max)?;
         let period = page.order.from_ms..=page.order.until_ms.unwrap_or(u64::MAX);
         let sent_at = |name: &Name| self.sent[self.sent.partition_point(|(it, _)| it < name)].1;
-        let names = page.names.iter().filter(|it| period.contains(&sent_at(it)));
+        let names = page.names.iter();
+        let names =
+            names.filter(|name| **name > page.last_before_order || period.contains(&sent_at(name)));
         Some(ReplayStep {
             id: ID,
             started_ms: page.order.started_ms,
@@ -200,13 +206,13 @@ impl Source {
         })
     }
 
-    fn step(&mut self, max: usize) -> Option<Reply> {
+    pub fn step(&mut self, max: usize) -> Option<Reply> {
         let step = self.read(max)?;
         Some(self.apply(Operation::Replay(step)))
     }
 
     /// The destination takes what waits.
-    fn relay(&mut self) {
+    pub fn relay(&mut self) {
         let outboxes = self.host.partition.outboxes();
         self.taken.extend(
             outboxes
@@ -219,7 +225,7 @@ impl Source {
     }
 
     /// Runs the replay to its end, and returns all that the destination got.
-    fn finish(&mut self) -> Vec<Name> {
+    pub fn finish(&mut self) -> Vec<Name> {
         for _ in 0..1_000 {
             self.relay();
             if self.step(100).is_none() {
@@ -229,7 +235,7 @@ impl Source {
         panic!("the replay does not end");
     }
 
-    fn names(&self) -> Vec<Name> {
+    pub fn names(&self) -> Vec<Name> {
         self.sent.iter().map(|(name, _)| *name).collect()
     }
 

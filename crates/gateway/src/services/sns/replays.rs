@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hikyaku_metadata::{SubscriptionRecord, SubscriptionState};
+use hikyaku_metadata::{Feature, SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::ReplayState;
 use hikyaku_sns::error::{ErrorCode, SnsError};
 use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
@@ -73,8 +73,12 @@ pub(super) async fn has_just_started(call: &Call<'_>) -> Result<bool, SnsError> 
     Ok(is_recent && status(call, record).await? == Some(IN_PROGRESS))
 }
 
-/// Whether the call's subscription has a replay that is running, or whose state cannot be read now.
-pub(super) async fn may_be_running(call: &Call<'_>) -> bool {
+/// Whether a change of its replay can leave the call's subscription without the messages that were published during it.
+pub(super) async fn may_lose_withheld(call: &Call<'_>) -> bool {
+    let formats = call.node.catalogue().formats();
+    if formats.supports(Feature::WithheldPublishes) {
+        return false;
+    }
     let Ok(record) = call.subscription() else {
         return false;
     };

@@ -355,7 +355,8 @@ pub(crate) async fn set_attributes(call: &Call<'_>, changes: &Changes) -> Result
     check_attributes(call, given(FILTER), given(REDRIVE)).await?;
     let has_just_started =
         changes.contains_key(REPLAY_POLICY) && replays::has_just_started(call).await?;
-    let stops_replay = changes.contains_key(REPLAY_POLICY) && replays::may_be_running(call).await;
+    let loses_withheld =
+        changes.contains_key(REPLAY_POLICY) && replays::may_lose_withheld(call).await;
     let decide = |record: &SubscriptionRecord| {
         let queue = QueueArn::try_parse(record.endpoint.as_str());
         let is_fifo_queue = queue.is_some_and(|it| it.name.is_fifo());
@@ -375,8 +376,11 @@ pub(crate) async fn set_attributes(call: &Call<'_>, changes: &Changes) -> Result
         Ok((attributes != record.attributes).then_some(SubscriptionChange::Attributes(attributes)))
     };
     change(call, call.subscription()?, decide).await?;
-    if stops_replay {
-        replays::warn_of_stop(call, "its ReplayPolicy was changed or removed");
+    if loses_withheld {
+        replays::warn_of_stop(
+            call,
+            "its ReplayPolicy was changed or removed before `hikyaku cluster finalize`",
+        );
     }
     Ok(())
 }

@@ -210,6 +210,62 @@ async fn new_messages_follow_in_order_and_each_once_while_publishing_continues()
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn messages_that_a_replay_has_withheld_arrive_after_it_is_removed_or_replaced() {
+    // The points of the later policies are indexes of the messages that they precede.
+    let removed: &[usize] = &[];
+    for (changes, expected) in [
+        (vec![removed], vec![2, 3, 4]),
+        (vec![&[1]], vec![1, 2, 3, 4]),
+        (vec![&[4]], vec![2, 3, 4]),
+        (vec![&[0, 1]], vec![0, 2, 3]),
+        (vec![&[0, 1], removed], vec![2, 3, 4]),
+        (vec![removed, &[1]], vec![1, 2, 3, 4]),
+    ] {
+        let archive = Archive::start().await;
+        let fixture = &archive.fixture;
+        let mut times = Vec::new();
+        let mut publish = async |number: usize| {
+            times.push(archive.pause().await);
+            archive.publish(number..number + 1).await;
+            times.clone()
+        };
+        publish(0).await;
+        let start = publish(1).await.remove(0);
+        let subscription = archive.subscribe().await;
+        // Keeps the replays from taking steps.
+        fixture.set_state(BOB, TenantState::Suspended).await;
+        let set_policy = async |points: Vec<&String>| {
+            let mut policy = json!({});
+            for (name, time) in ["StartingPoint", "EndingPoint"].into_iter().zip(points) {
+                policy["PointType"] = json!("Timestamp");
+                policy[name] = json!(time);
+            }
+            let attributes = json!({ "ReplayPolicy": policy.to_string() });
+            let members = json!({ "Arn": subscription, "Attributes": attributes });
+            fixture.operate(BOB, "UpdateSubscription", members).await;
+            sleep(Duration::from_secs(2)).await;
+        };
+        set_policy(vec![&start]).await;
+        publish(2).await;
+        let mut times = publish(3).await;
+        times.push(archive.pause().await);
+        for points in &changes {
+            set_policy(points.iter().map(|point| &times[*point]).collect()).await;
+        }
+        archive.publish(4..5).await;
+        fixture.set_state(BOB, TenantState::Active).await;
+
+        let mut found = Vec::new();
+        while found.len() < expected.len() {
+            found.extend(archive.take().await);
+        }
+        let marked = expected.iter().map(|number| (*number, *number < 2));
+        assert_eq!(found, Vec::from_iter(marked), "{changes:?}");
+        assert_eq!(archive.arrived().await, "", "{changes:?}");
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn of_two_replays_that_start_at_once_one_is_rejected() {
     let archive = Archive::start().await;
     let fixture = &archive.fixture;
