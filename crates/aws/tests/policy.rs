@@ -83,9 +83,6 @@ fn what_aws_takes_is_taken() {
 
 #[test]
 fn every_part_that_is_not_known_refuses_the_whole() {
-    let condition = |operator: &str, key: &str, value: &str| {
-        with("Condition", json!({ operator: { key: value } }))
-    };
     for (text, reason) in [
         ("no JSON".to_owned(), "malformed policy document"),
         ("[]".to_owned(), "malformed policy document"),
@@ -164,61 +161,39 @@ fn every_part_that_is_not_known_refuses_the_whole() {
             with("NotAction", json!("*")),
             "exactly one of Action and NotAction",
         ),
-        (with("Condition", json!({})), "invalid Condition:"),
-        (
-            with("Condition", json!({ "Bool": {} })),
-            "invalid Condition:",
-        ),
-        (
-            with(
-                "Condition",
-                json!({ "Bool": { "aws:SecureTransport": null } }),
-            ),
-            "invalid Condition:",
-        ),
-        (
-            condition("StringMatches", "aws:username", "a"),
-            "unknown condition operator StringMatches",
-        ),
-        (
-            condition("ForAllValues:ForAnyValue:StringLike", "aws:username", "a"),
-            "unknown condition operator",
-        ),
-        (
-            condition("NullIfExists", "aws:username", "true"),
-            "unknown condition operator",
-        ),
-        (
-            condition("StringEquals", "username", "o"),
-            "invalid condition key username",
-        ),
-        (
-            condition("Null", "aws:username", "maybe"),
-            "invalid Null: maybe",
-        ),
-        (
-            condition("Bool", "aws:SecureTransport", "yes"),
-            "invalid Condition: yes",
-        ),
-        (
-            condition("IpAddress", "aws:SourceIp", "10.0.0.0/33"),
-            "invalid Condition:",
-        ),
-        (
-            condition("IpAddress", "aws:SourceIp", "10.0.0/8"),
-            "invalid Condition:",
-        ),
-        (
-            condition("DateLessThan", "aws:CurrentTime", "tomorrow"),
-            "invalid Condition:",
-        ),
-        (
-            condition("DateLessThan", "aws:CurrentTime", "2026-02-30"),
-            "invalid Condition:",
-        ),
     ] {
         let found = refused(&text);
         assert!(found.contains(reason), "{found}: {text}");
+    }
+}
+
+#[test]
+fn a_bad_condition_is_named_with_its_place_and_the_expected_form() {
+    let condition = |operator: &str, key: &str, value: &str| {
+        with("Condition", json!({ operator: { key: value } }))
+    };
+    let shape = |condition| with("Condition", condition);
+    #[rustfmt::skip] // a table: one line each
+    let cases = [
+        (shape(json!({})), ": expected operators"),
+        (shape(json!({ "Bool": {} })), " at Bool: expected keys with values"),
+        (shape(json!({ "Bool": { "aws:SecureTransport": null } })), " at Bool.aws:SecureTransport: expected a string"),
+        (condition("StringMatches", "aws:username", "a"), " at StringMatches.aws:username: expected an operator"),
+        (condition("ForAllValues:ForAnyValue:Bool", "aws:username", "a"), " at ForAllValues:ForAnyValue:Bool.aws:username: expected an operator"),
+        (condition("NullIfExists", "aws:username", "true"), " at NullIfExists.aws:username: expected an operator"),
+        (condition("StringEquals", "user\nname", "o"), " at StringEquals.user\\nname: expected a key"),
+        (condition("Null", "aws:username", "maybe"), r#" at Null.aws:username: expected true or false, found "maybe""#),
+        (condition("Bool", "aws:SecureTransport", "yes"), " at Bool.aws:SecureTransport: expected true or false"),
+        (condition("IpAddress", "aws:SourceIp", "10.0.0.0/33"), " at IpAddress.aws:SourceIp: expected an IP address"),
+        (condition("IpAddress", "aws:SourceIp", "10.0.0/8"), " at IpAddress.aws:SourceIp: expected an IP address"),
+        (condition("DateLessThan", "aws:CurrentTime", "tomorrow"), " at DateLessThan.aws:CurrentTime: expected a time"),
+        (condition("DateLessThan", "aws:CurrentTime", "2026-02-30"), " at DateLessThan.aws:CurrentTime: expected a time"),
+        (condition("DateLessThan", "aws:CurrentTime", "2026-01-31T12:00:00+0000"), " at DateLessThan.aws:CurrentTime: expected a time"),
+    ];
+    for (text, rest) in cases {
+        let found = refused(&text);
+        let start = format!("invalid Condition in statement 1{rest}");
+        assert!(found.starts_with(&start), "{found}: {text}");
     }
 }
 

@@ -114,7 +114,9 @@ fn is_for_topics(action: &str) -> bool {
 fn describe(fault: PolicyFault) -> String {
     match fault {
         PolicyFault::Action(_) => "Policy statement action out of service scope!".to_owned(),
-        PolicyFault::TooMany { .. } => format!("Policy Error: {fault}"),
+        PolicyFault::TooMany { .. } | PolicyFault::Condition { .. } => {
+            format!("Policy Error: {fault}")
+        }
         _ => "Policy Error: null".to_owned(),
     }
 }

@@ -11,7 +11,7 @@
 use std::cmp::Ordering;
 
 use super::budget::{Budget, OPERATION_STEPS};
-use super::fault::PolicyFault;
+use super::fault::Mismatch;
 use super::key::{Found, Key, Kind, NamedKey, is_service_key};
 use super::principal::without_path;
 use super::request::PolicyRequest;
@@ -70,6 +70,12 @@ const IF_EXISTS: &str = "IfExists";
 const FOR_ALL: &str = "ForAllValues:";
 const FOR_ANY: &str = "ForAnyValue:";
 
+const EXPECTED_OPERATOR: &str =
+    "an operator such as StringEquals or ForAllValues:StringLikeIfExists";
+const EXPECTED_KEY: &str = "a key with the prefix of a service, such as aws:SourceArn";
+const EXPECTED_MOMENT: &str = "a time such as 2026-01-31T12:00:00Z or 2026-01-31T12:00:00+09:00, a date, or seconds since 1970";
+const EXPECTED_NETWORK: &str = "an IP address or a CIDR block such as 10.0.0.0/8";
+
 /// What is asked of a key.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Condition {
@@ -118,8 +124,8 @@ impl Condition {
         key: &str,
         values: &[String],
         version: Option<&str>,
-    ) -> Result<Self, PolicyFault> {
-        let known = Key::from_name(key).ok_or_else(|| PolicyFault::Key(key.to_owned()))?;
+    ) -> Result<Self, Mismatch> {
+        let known = Key::from_name(key).ok_or_else(|| Mismatch::new(EXPECTED_KEY, key))?;
         let test = match operator == NULL {
             true => absence(values)?,
             false => comparison(operator, &known, values, version)?,
@@ -202,10 +208,9 @@ pub(super) fn any(outcomes: impl Iterator<Item = Option<bool>>) -> Option<bool> 
     any
 }
 
-fn absence(values: &[String]) -> Result<Test, PolicyFault> {
+fn absence(values: &[String]) -> Result<Test, Mismatch> {
     let flags = values.iter().map(|value| flag(value));
-    let flags = flags.collect::<Option<Vec<_>>>();
-    let flags = flags.ok_or_else(|| PolicyFault::value("Null", values.join(", ")))?;
+    let flags = flags.collect::<Result<Vec<_>, _>>()?;
     Ok(Test::Absent {
         holds_absent: flags.contains(&true),
         holds_present: flags.contains(&false),
@@ -217,8 +222,8 @@ fn comparison(
     key: &Key,
     values: &[String],
     version: Option<&str>,
-) -> Result<Test, PolicyFault> {
-    let unknown = || PolicyFault::Operator(operator.to_owned());
+) -> Result<Test, Mismatch> {
+    let unknown = || Mismatch::new(EXPECTED_OPERATOR, operator);
     let (for_all, rest) = match operator.strip_prefix(FOR_ALL) {
         Some(rest) => (true, rest),
         None => (false, operator),
@@ -241,14 +246,11 @@ fn comparison(
     {
         return Ok(Test::Undecidable);
     }
-    let operand = |value: &String| {
-        let operand = match key {
-            Key::Named(NamedKey::PrincipalArn) if !value.contains("${") => {
-                operand(comparison, &without_path(value), version)
-            }
-            _ => operand(comparison, value, version),
-        };
-        operand.ok_or_else(|| PolicyFault::value("Condition", value))
+    let operand = |value: &String| match key {
+        Key::Named(NamedKey::PrincipalArn) if !value.contains("${") => {
+            operand(comparison, &without_path(value), version)
+        }
+        _ => operand(comparison, value, version),
     };
     Ok(Test::Compare {
         comparison,
@@ -274,23 +276,32 @@ fn goes_with(name: &str, comparison: Comparison, kind: Kind) -> bool {
     }
 }
 
-fn operand(comparison: Comparison, value: &str, version: Option<&str>) -> Option<Operand> {
+fn operand(
+    comparison: Comparison,
+    value: &str,
+    version: Option<&str>,
+) -> Result<Operand, Mismatch> {
     match comparison {
         Comparison::Text | Comparison::TextInAnyCase | Comparison::Like | Comparison::Arn => {
-            Some(Operand::Text(PolicyText::new(value, version)))
+            Ok(Operand::Text(PolicyText::new(value, version)))
         }
-        Comparison::Order(_) => moment::parse(value).map(Operand::Moment),
+        Comparison::Order(_) => moment::parse(value)
+            .map(Operand::Moment)
+            .ok_or_else(|| Mismatch::new(EXPECTED_MOMENT, value)),
         Comparison::Flag => flag(value).map(Operand::Flag),
-        Comparison::Network => value.parse().ok().map(Operand::Network),
-        Comparison::Bytes => None,
+        Comparison::Network => value
+            .parse()
+            .map(Operand::Network)
+            .map_err(|_| Mismatch::new(EXPECTED_NETWORK, value)),
+        Comparison::Bytes => unreachable!("no key can be compared as bytes"),
     }
 }
 
-fn flag(value: &str) -> Option<bool> {
+fn flag(value: &str) -> Result<bool, Mismatch> {
     match value.to_ascii_lowercase().as_str() {
-        "true" => Some(true),
-        "false" => Some(false),
-        _ => None,
+        "true" => Ok(true),
+        "false" => Ok(false),
+        _ => Err(Mismatch::new("true or false", value)),
     }
 }
 

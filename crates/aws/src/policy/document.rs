@@ -12,7 +12,7 @@ use serde_json::{Map, Value};
 use super::action::{ActionPattern, PolicyAction};
 use super::budget::{self, Budget, OPERATION_STEPS};
 use super::condition::{Condition, any};
-use super::fault::{Limited, PolicyFault};
+use super::fault::{Limited, Mismatch, PolicyFault};
 use super::limits::PolicyLimits;
 use super::pattern;
 use super::principal::NamedPrincipals;
@@ -322,14 +322,14 @@ fn statements(
     limits.check(Limited::Statements, found)?;
     let mut ids = BTreeSet::new();
     let mut statements = Vec::new();
-    for wire in &document.statement {
+    for (number, wire) in (1..).zip(&document.statement) {
         // Tools write an empty one where none is meant.
         if let Some(id) = wire.sid.as_ref().filter(|id| !id.is_empty())
             && !ids.insert(id)
         {
             return Err(PolicyFault::Repeated(id.clone()));
         }
-        statements.push(statement(wire, named(wire)?, version, limits)?);
+        statements.push(statement(number, wire, named(wire)?, version, limits)?);
     }
     Ok(statements)
 }
@@ -368,6 +368,7 @@ fn read_json(text: &str) -> Result<WireDocument, PolicyFault> {
 }
 
 fn statement(
+    number: usize,
     wire: &WireStatement,
     principals: Named,
     version: Option<&str>,
@@ -402,7 +403,7 @@ fn statement(
             None => None,
         },
         conditions: match &wire.condition {
-            Some(condition) => conditions(condition, version, limits)?,
+            Some(condition) => conditions(number, condition, version, limits)?,
             None => Vec::new(),
         },
     })
@@ -453,22 +454,48 @@ fn action_patterns(value: &Value, limits: PolicyLimits) -> Result<Vec<ActionPatt
     names.iter().map(pattern).collect()
 }
 
+/// Reads the `Condition` of the statement with this number.
 fn conditions(
+    statement: usize,
     value: &Value,
     version: Option<&str>,
     limits: PolicyLimits,
 ) -> Result<Vec<Condition>, PolicyFault> {
-    let object = |value: &Value| match value {
-        Value::Object(members) if !members.is_empty() => Ok(members.clone()),
-        other => Err(PolicyFault::value("Condition", other)),
+    let fault = |place: String, mismatch| PolicyFault::Condition {
+        statement,
+        place: place.escape_debug().to_string(),
+        mismatch,
     };
+    let operators = members(
+        value,
+        r#"operators, as in {"Bool":{"aws:SecureTransport":"true"}}"#,
+    )
+    .map_err(|mismatch| fault(String::new(), mismatch))?;
     let mut conditions = Vec::new();
-    for (operator, keys) in object(value)? {
-        for (key, values) in object(&keys)? {
-            let values = texts("Condition", &values)?;
-            conditions.push(Condition::parse(&operator, &key, &values, version)?);
+    for (operator, keys) in operators {
+        let keys = members(
+            keys,
+            r#"keys with values, as in {"aws:SecureTransport":"true"}"#,
+        )
+        .map_err(|mismatch| fault(format!(" at {operator}"), mismatch))?;
+        for (key, values) in keys {
+            let expected = "a string, number or boolean, or a non-empty list of those";
+            let condition = texts("Condition", values)
+                .map_err(|_| Mismatch::new(expected, values.clone()))
+                .and_then(|texts| Condition::parse(operator, key, &texts, version))
+                .map_err(|mismatch| fault(format!(" at {operator}.{key}"), mismatch))?;
+            conditions.push(condition);
         }
     }
     limits.check(Limited::Conditions, conditions.len())?;
     Ok(conditions)
+}
+
+/// The members of an object that must have some.
+fn members<'v>(
+    value: &'v Value,
+    expected: &'static str,
+) -> Result<&'v Map<String, Value>, Mismatch> {
+    let members = value.as_object().filter(|members| !members.is_empty());
+    members.ok_or_else(|| Mismatch::new(expected, value.clone()))
 }

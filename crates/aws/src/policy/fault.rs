@@ -2,6 +2,8 @@
 
 use std::fmt;
 
+use serde_json::Value;
+
 /// What is wrong with a policy. The whole policy is refused, because a part without effect could be
 /// the one that denies.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
@@ -29,12 +31,16 @@ pub enum PolicyFault {
         /// The value as it was given.
         value: String,
     },
-    /// An operator of conditions that is not known here.
-    #[error("unknown condition operator {0}")]
-    Operator(String),
-    /// A key of conditions that is written as none.
-    #[error("invalid condition key {0}")]
-    Key(String),
+    /// A part of a `Condition` has the wrong form.
+    #[error("invalid Condition in statement {statement}{place}: {mismatch}")]
+    Condition {
+        /// The number of the statement, from 1.
+        statement: usize,
+        /// The operator and key as far as they are known, as in ` at Bool.aws:SecureTransport`.
+        place: String,
+        /// What is wrong there.
+        mismatch: Mismatch,
+    },
     /// A name that the policy of a resource cannot give to actions.
     #[error("unknown action {0}")]
     Action(String),
@@ -54,6 +60,22 @@ pub enum PolicyFault {
         /// How many there may be.
         most: usize,
     },
+}
+
+/// The form that a part of a policy must have, and what stands there instead.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("expected {expected}, found {found}")]
+pub struct Mismatch {
+    expected: &'static str,
+    /// As JSON.
+    found: String,
+}
+
+impl Mismatch {
+    pub(super) fn new(expected: &'static str, found: impl Into<Value>) -> Self {
+        let found = found.into().to_string();
+        Self { expected, found }
+    }
 }
 
 /// What a policy may not have too much of. It is called so where a permission is added.

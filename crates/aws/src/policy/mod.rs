@@ -35,7 +35,7 @@ pub use budget::{OVER_BUDGET, steps_on_this_thread};
 pub use decide::{Decision, Where};
 pub use document::{IdentityPolicy, ResourcePolicy};
 pub use edit::PolicyEditor;
-pub use fault::{Limited, PolicyFault};
+pub use fault::{Limited, Mismatch, PolicyFault};
 pub use ignored::ignored_path_or_tag;
 pub use limits::PolicyLimits;
 pub use principal::Principal;

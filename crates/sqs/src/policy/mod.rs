@@ -75,13 +75,16 @@ fn is_for_queues(text: &str) -> bool {
     name == Some("*") || Action::ALL.into_iter().any(permits)
 }
 
-/// AWS mostly reports only that the value is invalid; the cause is kept for the log.
+/// AWS mostly reports only that the value is invalid; the cause is kept for the log, or for a condition given to the client.
 impl From<PolicyFault> for SqsError {
     fn from(fault: PolicyFault) -> Self {
         let over = |message: String| SqsError::new(ErrorCode::OverLimit, message);
         let (what, found, most) = match &fault {
             PolicyFault::TooMany { what, found, most } => (what, found, most),
             PolicyFault::Action(name) => return SqsError::no_action_to_permit(name),
+            PolicyFault::Condition { .. } => {
+                return SqsError::invalid_option_value("Policy", &fault.to_string());
+            }
             _ => return SqsError::invalid_attribute_value("Policy").because(fault),
         };
         let in_statement = |what: &str| {
