@@ -36,6 +36,18 @@ class Topics(Suite):
         sns.unsubscribe(SubscriptionArn=subscription)
         self.assertEqual(sns.list_subscriptions_by_topic(TopicArn=topic)["Subscriptions"], [])
 
+    def test_the_error_for_a_bad_condition_names_its_place_and_form(self):
+        statement = {"Effect": "Allow", "Principal": "*", "Resource": "*"}
+        condition = {"DateLessThan": {"aws:CurrentTime": "2026-01-31T12:00:00+0000"}}
+        for action, code, call in [
+            ("sqs:SendMessage", "InvalidAttributeValue", fresh_queue),
+            ("sns:Publish", "InvalidParameter", fresh_topic),
+        ]:
+            valid = {**statement, "Action": action}
+            policy = json.dumps({"Statement": [valid, {**valid, "Condition": condition}]})
+            error = str(self.refused(code, 400, call, Policy=policy))
+            self.assertIn("in statement 2 at DateLessThan.aws:CurrentTime: expected a time such as", error)
+
     def test_one_publish_is_delivered_raw_and_in_an_envelope(self):
         topic, raw, wrapped = fresh_topic(), fresh_queue(), fresh_queue()
         subscribe(topic, raw, RawMessageDelivery="true")

@@ -2,6 +2,8 @@
 //!
 //! The Query protocol ignores unknown parameters, so a misspelt map would silently lose attributes, a filter or a policy.
 
+use hikyaku_aws::protocol::query::KEY_NAMES;
+
 use crate::error::SnsError;
 
 /// A map whose parameters are `NAME.ITEM.N.FIELD`.
@@ -9,6 +11,7 @@ struct Map {
     name: &'static str,
     /// The usual spelling comes first.
     items: &'static [&'static str],
+    /// The usual spellings: that of the key, and then those of the value.
     fields: &'static [&'static str],
 }
 
@@ -60,11 +63,17 @@ impl Map {
             || word.eq_ignore_ascii_case(self.name.trim_end_matches('s'))
     }
 
+    /// Whether it is any name of the key, or a name of the value with its first letter in either case.
+    fn has_field(&self, field: &str) -> bool {
+        let is_value = |usual: &&str| field.strip_prefix(['v', 'V']) == Some(&usual[1..]);
+        KEY_NAMES.contains(&field) || self.fields[1..].iter().any(is_value)
+    }
+
     fn reads(&self, path: &str, value: &str) -> bool {
         let mut parts = path.splitn(4, '.');
         match (parts.next(), parts.next(), parts.next(), parts.next()) {
             (Some(name), Some(item), Some(_), Some(field)) => {
-                name == self.name && self.items.contains(&item) && self.fields.contains(&field)
+                name == self.name && self.items.contains(&item) && self.has_field(field)
             }
             // SDKs write an empty map as its name without a value.
             (_, _, None, _) => value.is_empty(),

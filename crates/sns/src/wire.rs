@@ -34,14 +34,18 @@ pub(crate) struct Parameters<'a> {
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
 pub(crate) struct Attribute<'a> {
+    #[serde(alias = "Key", alias = "name", alias = "Name")]
     pub key: &'a str,
+    #[serde(alias = "Value")]
     pub value: &'a str,
 }
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default, rename_all = "PascalCase")]
 pub(crate) struct Tag<'a> {
+    #[serde(alias = "key", alias = "name", alias = "Name")]
     pub key: &'a str,
+    #[serde(alias = "value")]
     pub value: &'a str,
 }
 
@@ -81,15 +85,15 @@ pub struct WireMessage<'a> {
 #[serde(default, bound(deserialize = "'de: 'a"))]
 pub struct WireAttribute<'a> {
     /// Its name.
-    #[serde(rename = "Name")]
+    #[serde(rename = "Name", alias = "name", alias = "key", alias = "Key")]
     pub name: &'a str,
     /// Its type.
-    #[serde(rename = "Value.DataType")]
+    #[serde(rename = "Value.DataType", alias = "value.DataType")]
     pub data_type: Option<&'a str>,
     /// The value of a string or a number.
-    #[serde(rename = "Value.StringValue")]
+    #[serde(rename = "Value.StringValue", alias = "value.StringValue")]
     pub string_value: Option<&'a str>,
     /// A binary value, in base64.
-    #[serde(rename = "Value.BinaryValue")]
+    #[serde(rename = "Value.BinaryValue", alias = "value.BinaryValue")]
     pub binary_value: Option<&'a str>,
 }

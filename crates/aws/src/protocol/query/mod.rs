@@ -17,7 +17,7 @@ mod tree;
 mod write;
 
 pub use form::Form;
-pub use names::{QueryName, Shape};
+pub use names::{KEY_NAMES, QueryName, Shape};
 pub(crate) use read::from_form;
 pub(crate) use tree::to_tree;
 pub(crate) use write::to_xml;

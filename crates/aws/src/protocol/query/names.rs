@@ -1,5 +1,11 @@
 //! How a member is named and laid out in the Query protocol. Each service supplies its own table of these.
 
+/// What a form may call the key of an entry, in any map. AWS's own maps differ in this, and clients mix them up.
+pub const KEY_NAMES: [&str; 4] = ["key", "Key", "name", "Name"];
+
+/// What a form may call the value of an entry.
+pub(super) const VALUE_NAMES: [&str; 2] = ["value", "Value"];
+
 /// How a member's values stand in a form and in XML.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Shape {

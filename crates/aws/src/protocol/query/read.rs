@@ -14,7 +14,7 @@ use serde::de::{
 use serde::forward_to_deserialize_any;
 
 use super::form::{Form, Parameter};
-use super::names::{QueryName, Shape};
+use super::names::{KEY_NAMES, QueryName, Shape, VALUE_NAMES};
 use crate::action::ApiAction;
 use crate::error::{AwsError, CommonCode};
 use crate::protocol::members::MAX_ITEMS;
@@ -166,13 +166,23 @@ impl<'f, A: ApiAction> Node<'f, A> {
         Ok(items)
     }
 
+    /// The key or value of this entry of a map, by its usual name or else by one of the others.
+    fn part(&self, usual: &'static str, others: &[&'static str]) -> Option<Self> {
+        let names = std::iter::once(usual).chain(others.iter().copied());
+        names
+            .map(|name| self.child(QueryName::single(name)))
+            .find(|part| part.value.is_some() || !part.below.is_empty())
+    }
+
     /// The entries of a map: several with numbers, or one without.
     fn entries(&self, key: &'static str) -> Result<Vec<Self>, Refused> {
         let numbered = |p| {
             self.rest(p)
                 .starts_with(|first: char| first.is_ascii_digit())
         };
-        let has_key = self.child(QueryName::single(key)).value.is_some();
+        let has_key = self
+            .part(key, &KEY_NAMES)
+            .is_some_and(|key| key.value.is_some());
         if has_key && !self.below.iter().any(numbered) {
             return Ok(vec![*self]);
         }
@@ -312,10 +322,10 @@ impl<'f, A: ApiAction> EntryAccess<'f, A> {
         &self,
         entry: &Node<'f, A>,
         name: &'static str,
+        other_names: &[&'static str],
         seed: S,
     ) -> Result<S::Value, Refused> {
-        let part = entry.child(QueryName::single(name));
-        if part.value.is_some() || !part.below.is_empty() {
+        if let Some(part) = entry.part(name, other_names) {
             return seed.deserialize(part);
         }
         let index = entry.name.name;
@@ -337,12 +347,12 @@ impl<'f, A: ApiAction> MapAccess<'f> for EntryAccess<'f, A> {
     ) -> Result<Option<K::Value>, Refused> {
         self.current = self.entries.next();
         self.current
-            .map(|entry| self.part(&entry, self.key, seed))
+            .map(|entry| self.part(&entry, self.key, &KEY_NAMES, seed))
             .transpose()
     }
 
     fn next_value_seed<V: DeserializeSeed<'f>>(&mut self, seed: V) -> Result<V::Value, Refused> {
         let entry = self.current.take().expect("a value follows its key");
-        self.part(&entry, self.value, seed)
+        self.part(&entry, self.value, &VALUE_NAMES, seed)
     }
 }

@@ -10,7 +10,7 @@ use hikyaku_sqs::request::{Envelope, Request};
 
 /// An operation, parameters of a form, and the members that they are.
 #[rustfmt::skip] // a table: one line each
-const FORMS: [(&str, &str, &str); 44] = [
+const FORMS: [(&str, &str, &str); 47] = [
     ("CreateQueue", "QueueName=q", r#"{"QueueName":"q"}"#),
     ("CreateQueue", "QueueName=q&Attribute.1.Name=DelaySeconds&Attribute.1.Value=5", r#"{"QueueName":"q","Attributes":{"DelaySeconds":"5"}}"#),
     ("CreateQueue", "QueueName=q&Attribute.2.Name=Policy&Attribute.2.Value=&Attribute.1.Name=DelaySeconds&Attribute.1.Value=5", r#"{"QueueName":"q","Attributes":{"DelaySeconds":"5","Policy":""}}"#),
@@ -29,6 +29,9 @@ const FORMS: [(&str, &str, &str); 44] = [
     ("ListQueues", "QueueNamePrefix=a&MaxResults=3&NextToken=YQ", r#"{"QueueNamePrefix":"a","MaxResults":3,"NextToken":"YQ"}"#),
     ("ListDeadLetterSourceQueues", "QueueUrl=q&MaxResults=3&NextToken=YQ", r#"{"QueueUrl":"q","MaxResults":3,"NextToken":"YQ"}"#),
     ("ListQueueTags", "QueueUrl=q", r#"{"QueueUrl":"q"}"#),
+    ("SetQueueAttributes", "QueueUrl=q&Attribute.1.key=DelaySeconds&Attribute.1.value=5", r#"{"QueueUrl":"q","Attributes":{"DelaySeconds":"5"}}"#),
+    ("TagQueue", "QueueUrl=q&Tag.name=a&Tag.value=b", r#"{"QueueUrl":"q","Tags":{"a":"b"}}"#),
+    ("SendMessage", "QueueUrl=q&MessageBody=m&MessageAttribute.1.Key=n&MessageAttribute.1.value.DataType=Number&MessageAttribute.1.value.StringValue=1", r#"{"QueueUrl":"q","MessageBody":"m","MessageAttributes":{"n":{"DataType":"Number","StringValue":"1"}}}"#),
     ("TagQueue", "QueueUrl=q&Tag.1.Key=a&Tag.1.Value=b", r#"{"QueueUrl":"q","Tags":{"a":"b"}}"#),
     ("UntagQueue", "QueueUrl=q&TagKey.1=a&TagKey.2=b", r#"{"QueueUrl":"q","TagKeys":["a","b"]}"#),
     ("SendMessage", "QueueUrl=q&MessageBody=a+b%26c%0D%C3%A9", r#"{"QueueUrl":"q","MessageBody":"a b&c\ré"}"#),
