@@ -201,8 +201,10 @@ fn configure(variables: &Variables) -> Result<AmazonS3Builder> {
         .with_config(AmazonS3ConfigKey::Client(ClientConfigKey::Timeout), limit);
     for (name, value) in variables {
         if let Ok(key) = name.to_ascii_lowercase().parse() {
-            if !is_well_formed(key, value) {
-                return Err(BackupError::Store(format!("{name} is malformed")));
+            if let Some(form) = violated_form(key, value) {
+                return Err(BackupError::Store(format!(
+                    "{name} is malformed: expected {form}"
+                )));
             }
             builder = builder.with_config(key, value);
         }
@@ -257,20 +259,28 @@ fn complete(variables: &Variables, key: Option<ProfileKey>) -> Result<AmazonS3Bu
     }
 }
 
-/// The library panics on a value that does not fit into a URL or a header.
-fn is_well_formed(key: AmazonS3ConfigKey, value: &str) -> bool {
+/// The form that a value must have, if it lacks it. The library panics on a value that does not fit into a URL or a header.
+fn violated_form(key: AmazonS3ConfigKey, value: &str) -> Option<&'static str> {
     use AmazonS3ConfigKey as Key;
-    match key {
+    let (is_valid, form) = match key {
         // A missing scheme has its own error.
-        Key::Endpoint | Key::S3Endpoint if value.contains("://") => {
-            value.parse::<http::Uri>().is_ok() && value.parse::<reqwest::Url>().is_ok()
-        }
-        Key::Region | Key::DefaultRegion => value
-            .bytes()
-            .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)),
-        Key::AccessKeyId | Key::Token => !value.contains(char::is_control),
-        _ => true,
-    }
+        Key::Endpoint | Key::S3Endpoint if value.contains("://") => (
+            value.parse::<http::Uri>().is_ok() && value.parse::<reqwest::Url>().is_ok(),
+            "a URL such as https://s3.example:9000",
+        ),
+        Key::Region | Key::DefaultRegion => (
+            value
+                .bytes()
+                .all(|byte| byte.is_ascii_alphanumeric() || b"._-".contains(&byte)),
+            "only ASCII letters, digits, dots, hyphens and underscores",
+        ),
+        Key::AccessKeyId | Key::Token => (
+            !value.contains(char::is_control),
+            "no line break or other control character",
+        ),
+        _ => return None,
+    };
+    (!is_valid).then_some(form)
 }
 
 #[cfg(test)]
@@ -332,7 +342,10 @@ mod tests {
             ("AWS_SESSION_TOKEN", "two\nlines"),
         ] {
             let error = builder(&[(name, value)]).unwrap_err().to_string();
-            assert!(error.contains(&format!("{name} is malformed")), "{error}");
+            assert!(
+                error.contains(&format!("{name} is malformed: expected")),
+                "{error}"
+            );
         }
     }
 

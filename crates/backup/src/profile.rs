@@ -54,7 +54,7 @@ pub(crate) struct ProfileKey {
 pub(crate) fn apply(variables: &mut Variables) -> Result<Option<ProfileKey>> {
     let named = variables.get("AWS_PROFILE").map(String::as_str);
     let profile = Profile::read(named).map_err(invalid)?;
-    add_settings(variables, &profile, &SETTINGS);
+    add_settings(variables, &profile, &SETTINGS)?;
     let s3 = profile.endpoint("s3", |name| variables.get(name).cloned());
     let sts = profile.endpoint("sts", |name| variables.get(name).cloned());
     if !ENDPOINT_VARIABLES
@@ -64,7 +64,7 @@ pub(crate) fn apply(variables: &mut Variables) -> Result<Option<ProfileKey>> {
         replace(variables, "AWS_ENDPOINT_URL_S3", s3.map_err(invalid)?);
     }
     if profile.text("web_identity_token_file").is_some() {
-        add_settings(variables, &profile, &IDENTITY_SETTINGS);
+        add_settings(variables, &profile, &IDENTITY_SETTINGS)?;
         let sts = sts.map_err(invalid)?;
         if sts.is_none() {
             check_token_for_amazon(Path::new(&variables["AWS_WEB_IDENTITY_TOKEN_FILE"]))
@@ -79,12 +79,17 @@ pub(crate) fn apply(variables: &mut Variables) -> Result<Option<ProfileKey>> {
     }))
 }
 
-fn add_settings(variables: &mut Variables, profile: &Profile, settings: &[(&str, &str)]) {
+fn add_settings(
+    variables: &mut Variables,
+    profile: &Profile,
+    settings: &[(&str, &str)],
+) -> Result<()> {
     for (name, setting) in settings {
-        if let Some(value) = profile.text(setting) {
-            variables.entry((*name).to_owned()).or_insert(value);
+        if !variables.contains_key(*name) {
+            replace(variables, name, profile.checked(setting).map_err(invalid)?);
         }
     }
+    Ok(())
 }
 
 fn replace(variables: &mut Variables, name: &str, value: Option<String>) {
@@ -92,16 +97,9 @@ fn replace(variables: &mut Variables, name: &str, value: Option<String>) {
     variables.extend(value.map(|value| (name.to_owned(), value)));
 }
 
-/// The library panics on a key that does not fit into a header.
+/// The profile rejects a key with control characters, on which the library would panic.
 fn load(profile: &Profile) -> Result<Option<AccessKey>> {
-    let Some(key) = profile.key().map_err(invalid)? else {
-        return Ok(None);
-    };
-    let token = key.session_token.as_deref().map_or("", String::as_str);
-    if key.id.contains(char::is_control) || token.contains(char::is_control) {
-        return Err(invalid("its access key id or session token is malformed"));
-    }
-    Ok(Some(key))
+    profile.key().map_err(invalid)
 }
 
 pub(crate) fn invalid(cause: impl fmt::Display) -> BackupError {

@@ -47,11 +47,12 @@ fn credentials(
     let session_token = options.session_token.as_ref().map(|token| token.0.clone());
     let credentials = Credentials::new(id, secret, session_token, region.to_owned());
     credentials.map(Into::into).map_err(|error| {
-        PlanError::Credential(match error {
+        let flag = match error {
             CredentialError::AccessKeyId => "access-key-id",
             CredentialError::Region => "region",
             CredentialError::SessionToken => "session-token",
-        })
+        };
+        PlanError::Credential(flag, error)
     })
 }
 

@@ -63,8 +63,8 @@ pub enum PlanError {
     #[error("the total of {0} message groups exceeds the limit of {STREAM_LIMIT}")]
     TooManyStreams(u64),
     /// A credential that cannot be in a header; it is not shown.
-    #[error("--{0} contains characters that are not allowed in an HTTP header")]
-    Credential(&'static str),
+    #[error("--{0}: {1}")]
+    Credential(&'static str, hikyaku_client::CredentialError),
     /// The AWS variables or the profile are unusable.
     #[error("{0}")]
     AwsSettings(String),

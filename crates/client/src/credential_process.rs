@@ -1,5 +1,6 @@
 //! Runs the `credential_process` of an AWS profile. Its output and arguments may be secret, so errors never quote them.
 
+use crate::setting_form;
 use anyhow::{Context, bail, ensure};
 use chrono::DateTime;
 use serde_json::Value;
@@ -89,18 +90,20 @@ fn parse(output: &[u8]) -> anyhow::Result<AccessKey> {
     let json: Value = serde_json::from_slice(output).context("the output is not JSON")?;
     ensure!(json["Version"] == 1, "the output must have \"Version\": 1");
     let optional = |name: &str| {
-        json[name]
-            .as_str()
-            .filter(|it| !it.is_empty())
-            .map(str::to_owned)
+        let value = json[name].as_str().filter(|value| !value.is_empty());
+        if let Some(value) = value {
+            setting_form::check(&format!("{name} in the output"), value)?;
+        }
+        anyhow::Ok(value.map(str::to_owned))
     };
-    let required = |name: &str| optional(name).with_context(|| format!("the output has no {name}"));
+    let required =
+        |name: &str| optional(name)?.with_context(|| format!("the output has no {name}"));
     let mut key = AccessKey::new(
         required("AccessKeyId")?,
         required("SecretAccessKey")?,
-        optional("SessionToken"),
+        optional("SessionToken")?,
     );
-    if let Some(text) = optional("Expiration") {
+    if let Some(text) = optional("Expiration")? {
         let time = DateTime::parse_from_rfc3339(&text).ok();
         let time = time.context("Expiration is not an RFC 3339 timestamp")?;
         let seconds = u64::try_from(time.timestamp()).unwrap_or_default();

@@ -5,6 +5,9 @@ use std::fmt;
 use http::HeaderValue;
 use zeroize::Zeroizing;
 
+/// The form of an access key id and of a region, for errors.
+pub(crate) const WORD_FORM: &str = "only ASCII letters, digits, hyphens and underscores";
+
 /// The key that signs, and the region. Never shown.
 pub struct Credentials {
     pub(crate) access_key_id: String,
@@ -17,13 +20,13 @@ pub struct Credentials {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CredentialError {
     /// The access key's id.
-    #[error("the access key id contains characters that are not allowed in an HTTP header")]
+    #[error("the access key id is malformed: expected {WORD_FORM}")]
     AccessKeyId,
     /// The region.
-    #[error("the region contains characters that are not allowed in an HTTP header")]
+    #[error("the region is malformed: expected {WORD_FORM}")]
     Region,
     /// The token of temporary credentials.
-    #[error("the session token contains characters that are not allowed in an HTTP header")]
+    #[error("the session token is malformed: expected no line break or other control character")]
     SessionToken,
 }
 
@@ -38,8 +41,6 @@ impl Credentials {
         session_token: Option<Zeroizing<String>>,
         region: String,
     ) -> Result<Self, CredentialError> {
-        let word = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'-';
-        let is_word = |text: &str| !text.is_empty() && text.bytes().all(word);
         if !is_word(&access_key_id) {
             return Err(CredentialError::AccessKeyId);
         }
@@ -57,6 +58,12 @@ impl Credentials {
             region,
         })
     }
+}
+
+/// Whether a text has the form [`WORD_FORM`].
+pub(crate) fn is_word(text: &str) -> bool {
+    let is_allowed = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'_' || byte == b'-';
+    !text.is_empty() && text.bytes().all(is_allowed)
 }
 
 /// Leaves out the secret and the token.

@@ -38,7 +38,7 @@ mod tests {
             let found = variables.iter().find(|(key, _)| *key == name);
             found.map(|(_, value)| (*value).to_owned())
         };
-        Profile::parse("default", config, "")
+        Profile::of_config(config)
             .endpoint(service, variable)
             .unwrap()
     }
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn a_missing_services_section_is_an_error() {
-        let profile = Profile::parse("default", "[default]\nservices = typo", "");
+        let profile = Profile::of_config("[default]\nservices = typo");
         let error = profile.endpoint("sqs", |_| None).unwrap_err();
         assert!(error.to_string().contains("[services typo]"));
     }

@@ -2,18 +2,15 @@
 
 use crate::amazon::{amazon_region, sts_beside};
 use crate::credential_process;
-use crate::credentials::Credentials;
+use crate::credentials::{Credentials, WORD_FORM, is_word};
+use crate::profile_file::{ProfileFile, Section, Setting};
 use crate::session::CredentialSource;
+use crate::setting_form;
 use crate::trust::Trust;
 use crate::web_identity::{ForeignToken, WebIdentity};
-use anyhow::{Context, bail};
-use hikyaku_text::read_text;
-use std::collections::BTreeMap;
+use anyhow::{Context, bail, ensure};
 use std::env;
-use std::io::ErrorKind;
-use std::path::PathBuf;
 use std::time::SystemTime;
-use zeroize::Zeroizing;
 
 pub use crate::credential_process::AccessKey;
 
@@ -71,11 +68,12 @@ pub fn credentials(
     let profile = Profile::read(named.as_deref())?;
     let lookup = Lookup::new(server, profile, region, &variable);
     match (
-        variable("AWS_ACCESS_KEY_ID"),
-        variable("AWS_SECRET_ACCESS_KEY"),
+        checked_variable("AWS_ACCESS_KEY_ID")?,
+        checked_variable("AWS_SECRET_ACCESS_KEY")?,
     ) {
         (Some(id), Some(secret)) => {
-            lookup.fixed(AccessKey::new(id, secret, variable("AWS_SESSION_TOKEN")))
+            let key = AccessKey::new(id, secret, checked_variable("AWS_SESSION_TOKEN")?);
+            lookup.fixed(key, "AWS_ACCESS_KEY_ID")
         }
         (None, None) => lookup.load(named.as_deref(), fallback),
         (Some(_), None) => bail!("AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY"),
@@ -178,7 +176,22 @@ impl<'a> Lookup<'a> {
         }
     }
 
-    fn fixed(&self, key: AccessKey) -> anyhow::Result<Loaded> {
+    /// Fails for a region that cannot be in a signature, and says where it is set.
+    fn check_region(&self) -> anyhow::Result<()> {
+        let has_region = |name: &&str| variable(name).as_ref() == Some(&self.region);
+        let setting = self.profile.settings.get("region");
+        let setting = setting.filter(|setting| setting.value == self.region);
+        let place = ["AWS_REGION", "AWS_DEFAULT_REGION"]
+            .into_iter()
+            .find(has_region)
+            .or(setting.map(|setting| setting.place.as_str()));
+        check_word(place.unwrap_or("the region"), &self.region)
+    }
+
+    /// `id_place` says where the key's id is set.
+    fn fixed(&self, key: AccessKey, id_place: &str) -> anyhow::Result<Loaded> {
+        check_word(id_place, &key.id)?;
+        self.check_region()?;
         let credentials =
             Credentials::new(key.id, key.secret, key.session_token, self.region.clone())?;
         Ok((credentials.into(), key.expires_at))
@@ -186,8 +199,9 @@ impl<'a> Lookup<'a> {
 
     /// The web identity of the environment, or else of the profile.
     fn identity(&self) -> anyhow::Result<Option<WebIdentity>> {
-        let of_profile = || self.identity_in(IDENTITY_SETTINGS, &|name| self.profile.text(name));
-        match self.identity_in(IDENTITY_VARIABLES, self.variable) {
+        let of_profile = || self.identity_in(IDENTITY_SETTINGS, &|name| self.profile.checked(name));
+        let of_environment = |name: &str| checked(name, (self.variable)(name));
+        match self.identity_in(IDENTITY_VARIABLES, &of_environment) {
             Ok(None) => of_profile(),
             Err(error) if error.is::<ForeignToken>() => of_profile()?.ok_or(error).map(Some),
             identity => identity,
@@ -197,17 +211,18 @@ impl<'a> Lookup<'a> {
     fn identity_in(
         &self,
         [file, role, session]: [&str; 3],
-        value: &dyn Fn(&str) -> Option<String>,
+        value: &dyn Fn(&str) -> anyhow::Result<Option<String>>,
     ) -> anyhow::Result<Option<WebIdentity>> {
-        let Some(token_file) = value(file) else {
+        let Some(token_file) = value(file)? else {
             return Ok(None);
         };
+        self.check_region()?;
         let configured = self.profile.endpoint("sts", self.variable)?;
         let is_configured = configured.is_some();
         let sts_url = configured.unwrap_or_else(|| sts_beside(self.server.url, &self.region));
         let identity = WebIdentity {
-            role_arn: value(role).with_context(|| format!("{file} is set without {role}"))?,
-            session_name: value(session)
+            role_arn: value(role)?.with_context(|| format!("{file} is set without {role}"))?,
+            session_name: value(session)?
                 .unwrap_or_else(|| format!("hikyaku-{:08x}", fastrand::u32(..))),
             token_file: token_file.into(),
             region: self.region.clone(),
@@ -240,7 +255,9 @@ impl<'a> Lookup<'a> {
             }
             Err(error) => Err(error),
         };
-        self.fixed(or_fallback(key, named, fallback)?)
+        let id = self.profile.settings.get("aws_access_key_id");
+        let id_place = id.map_or("the AccessKeyId of credential_process", |id| &id.place);
+        self.fixed(or_fallback(key, named, fallback)?, id_place)
     }
 }
 
@@ -287,12 +304,40 @@ pub(crate) fn variable(name: &str) -> Option<String> {
     env::var(name).ok().filter(|value| !value.is_empty())
 }
 
+/// The same, but fails if it is malformed.
+fn checked_variable(name: &str) -> anyhow::Result<Option<String>> {
+    checked(name, variable(name))
+}
+
+/// Passes on the value that is set at a place, unless it is malformed.
+fn checked(place: &str, value: Option<String>) -> anyhow::Result<Option<String>> {
+    if let Some(value) = &value {
+        setting_form::check(place, value)?;
+    }
+    Ok(value)
+}
+
+/// The value of a setting unless it is empty; fails if it is malformed.
+fn checked_setting(setting: Option<&Setting>) -> anyhow::Result<Option<String>> {
+    match setting.filter(|setting| !setting.value.is_empty()) {
+        Some(setting) => checked(&setting.place, Some(setting.value.clone())),
+        None => Ok(None),
+    }
+}
+
+/// Fails unless a value can be the access key id or the region of a signature.
+fn check_word(place: &str, value: &str) -> anyhow::Result<()> {
+    setting_form::check(place, value)?;
+    ensure!(is_word(value), "{place} is malformed: expected {WORD_FORM}");
+    Ok(())
+}
+
 /// The settings of a profile, from both files.
 #[derive(Default)]
 pub struct Profile {
-    settings: BTreeMap<String, String>,
+    settings: Section,
     /// The `services` section that it names.
-    services: BTreeMap<String, String>,
+    services: Section,
 }
 
 impl Profile {
@@ -303,23 +348,33 @@ impl Profile {
 
     /// Reads a profile, or the default one, which need not exist.
     pub fn read(named: Option<&str>) -> anyhow::Result<Self> {
-        let config = read("AWS_CONFIG_FILE", ".aws/config")?.unwrap_or_default();
-        let keys = read("AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials")?.unwrap_or_default();
-        let profile = Self::parse(named.unwrap_or("default"), &config, &keys);
+        let config = ProfileFile::read("AWS_CONFIG_FILE", ".aws/config")?;
+        let keys = ProfileFile::read("AWS_SHARED_CREDENTIALS_FILE", ".aws/credentials")?;
+        let profile = Self::of_files(named.unwrap_or("default"), &config, &keys);
         if let Some(name) = named.filter(|_| profile.settings.is_empty()) {
             bail!("profile {name} not found in ~/.aws/credentials or ~/.aws/config");
         }
         Ok(profile)
     }
 
-    pub(crate) fn parse(name: &str, config: &str, credentials: &str) -> Self {
+    /// The default profile of a `config` file with this text.
+    #[cfg(test)]
+    pub(crate) fn of_config(text: &str) -> Self {
+        Self::of_files(
+            "default",
+            &ProfileFile::with_text(text),
+            &ProfileFile::default(),
+        )
+    }
+
+    fn of_files(name: &str, config: &ProfileFile, credentials: &ProfileFile) -> Self {
         let mut settings = match name {
-            "default" => section_of(config, name),
-            name => section_of(config, &format!("profile {name}")),
+            "default" => config.section(name),
+            name => config.section(&format!("profile {name}")),
         };
-        settings.extend(section_of(credentials, name));
+        settings.extend(credentials.section(name));
         let services = settings.get("services");
-        let services = services.map(|name| section_of(config, &format!("services {name}")));
+        let services = services.map(|name| config.section(&format!("services {}", name.value)));
         Self {
             settings,
             services: services.unwrap_or_default(),
@@ -337,21 +392,29 @@ impl Profile {
         if ignore.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
             return Ok(None);
         }
-        let specific = variable(&format!("AWS_ENDPOINT_URL_{}", service.to_uppercase()));
-        if let Some(url) = specific.or_else(|| variable("AWS_ENDPOINT_URL")) {
-            return Ok(Some(url));
+        for name in [
+            &format!("AWS_ENDPOINT_URL_{}", service.to_uppercase()),
+            "AWS_ENDPOINT_URL",
+        ] {
+            if let Some(url) = checked(name, variable(name))? {
+                return Ok(Some(url));
+            }
         }
-        let specific = self.service_setting(service, "endpoint_url")?;
-        Ok(specific.or_else(|| self.text("endpoint_url")))
+        match self.service_setting(service, "endpoint_url")? {
+            Some(url) => Ok(Some(url)),
+            None => self.checked("endpoint_url"),
+        }
     }
 
     /// A setting of one service. Fails if the profile names a `services` section that does not exist.
     fn service_setting(&self, service: &str, key: &str) -> anyhow::Result<Option<String>> {
-        if let Some(name) = self.text("services").filter(|_| self.services.is_empty()) {
+        if let Some(name) = self
+            .checked("services")?
+            .filter(|_| self.services.is_empty())
+        {
             bail!("section [services {name}] not found in ~/.aws/config");
         }
-        let value = self.services.get(&format!("{service}.{key}"));
-        Ok(value.filter(|value| !value.is_empty()).cloned())
+        checked_setting(self.services.get(&format!("{service}.{key}")))
     }
 
     /// The profile's access key, if it has a source for one.
@@ -359,13 +422,12 @@ impl Profile {
         let setting = |name: &str| self.text(name);
         // Keys next to a role belong to another identity: the one that assumes it.
         reject(&["role_arn"], setting)?;
-        if let Some((id, secret)) =
-            setting("aws_access_key_id").zip(setting("aws_secret_access_key"))
-        {
+        let id = self.checked("aws_access_key_id")?;
+        if let Some((id, secret)) = id.zip(self.checked("aws_secret_access_key")?) {
             return Ok(Some(AccessKey::new(
                 id,
                 secret,
-                setting("aws_session_token"),
+                self.checked("aws_session_token")?,
             )));
         }
         if let Some(command) = setting("credential_process") {
@@ -381,50 +443,14 @@ impl Profile {
     pub fn text(&self, key: &str) -> Option<String> {
         self.settings
             .get(key)
+            .map(|setting| setting.value.clone())
             .filter(|value| !value.is_empty())
-            .cloned()
     }
-}
 
-/// The text of one of AWS's files; `None` if there is none.
-fn read(name: &str, below_home: &str) -> anyhow::Result<Option<Zeroizing<String>>> {
-    let home = || Some(env::home_dir()?.join(below_home));
-    let Some(path) = variable(name).map(PathBuf::from).or_else(home) else {
-        return Ok(None);
-    };
-    match read_text(&path) {
-        Ok(text) => Ok(Some(text)),
-        Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-        Err(error) => Err(error).with_context(|| format!("cannot read {}", path.display())),
+    /// The same, but fails if it is malformed.
+    pub fn checked(&self, key: &str) -> anyhow::Result<Option<String>> {
+        checked_setting(self.settings.get(key))
     }
-}
-
-/// The settings under `[section]`: lines of `key = value`. Comments are lines of their own. A setting that is
-/// indented below a key without a value is named `parent.key`.
-fn section_of(text: &str, section: &str) -> BTreeMap<String, String> {
-    let mut settings = BTreeMap::new();
-    let mut is_meant = false;
-    let mut parent: Option<(String, usize)> = None;
-    for line in text.lines() {
-        let indent = line.len() - line.trim_start().len();
-        let line = line.trim();
-        if let Some(name) = line.strip_prefix('[') {
-            let name = name.split(']').next().unwrap_or_default();
-            parent = None;
-            is_meant = name.split_whitespace().eq(section.split_whitespace());
-        } else if is_meant
-            && !line.starts_with(['#', ';'])
-            && let Some((key, value)) = line.split_once('=')
-        {
-            let (mut key, value) = (key.trim().to_lowercase(), value.trim());
-            match &parent {
-                Some((name, outer)) if indent > *outer => key = format!("{name}.{key}"),
-                _ => parent = value.is_empty().then(|| (key.clone(), indent)),
-            }
-            settings.insert(key, value.to_owned());
-        }
-    }
-    settings
 }
 
 #[cfg(test)]
@@ -457,7 +483,7 @@ mod tests {
                 url,
                 trust: &Trust::Only(ca_file.clone()),
             };
-            let profile = Profile::parse("default", &config, "");
+            let profile = Profile::of_config(&config);
             let identity = Lookup::new(server, profile, None, &variable).identity();
             identity.map(|identity| identity.unwrap().sts_url)
         };
@@ -487,14 +513,5 @@ mod tests {
             );
             assert_eq!(sts_url(url, foreign, Some(local)).unwrap(), local);
         }
-    }
-
-    #[test]
-    fn a_profile_has_the_settings_of_its_section() {
-        let text = "[default]\r\nregion=eu\r\n\r\n[profile  shop] # ours\r\n# region = no\r\nregion = us = 1\r\n[x]\nregion=z";
-        let region = |section| section_of(text, section).remove("region");
-        assert_eq!(region("default").as_deref(), Some("eu"));
-        assert_eq!(region("profile shop").as_deref(), Some("us = 1"));
-        assert_eq!(region("shop"), None);
     }
 }

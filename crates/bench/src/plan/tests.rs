@@ -95,7 +95,7 @@ fn refuses_each_flag_out_of_its_range_by_name() {
         ),
         (
             "--region a/b",
-            "--region contains characters that are not allowed in an HTTP header",
+            "--region: the region is malformed: expected only ASCII letters, digits, hyphens and underscores",
         ),
     ] {
         assert_eq!(refusal(flags), words);

@@ -69,3 +69,48 @@ fn unusable_sources_are_rejected_by_name() {
 fn an_unusable_default_profile_is_only_a_warning_on_loopback() {
     assert_exit(&list("sso_session=s", "").0, 0, &["warning", "sso_session"]);
 }
+
+#[test]
+fn a_malformed_setting_is_named_with_its_line_and_the_expected_form() {
+    let key = "aws_access_key_id=a\naws_secret_access_key=SECRET";
+    for (setting, advice) in [
+        ("aws_access_key_id = SECRET # ours", "a line of its own"),
+        ("aws_access_key_id = SECRET/1", "only ASCII letters, digits"),
+        ("aws_secret_access_key = SECRET ; old", "a line of its own"),
+        ("aws_secret_access_key = \"SECRET\"", "without quotes"),
+        (
+            "aws_session_token = SECRET\t# for an hour",
+            "a line of its own",
+        ),
+        ("region = eu-west-1 # Ireland", "a line of its own"),
+    ] {
+        let (output, headers) = list(&format!("{key}\n{setting}"), "default");
+        let name = setting.split(' ').next().unwrap();
+        assert_exit(&output, 1, &[&format!("{name} in line 4 of /"), advice]);
+        assert!(headers.is_empty() && !output.notes.contains("SECRET"));
+    }
+}
+
+#[test]
+fn a_malformed_variable_is_named_with_the_expected_form() {
+    let (url, _requests) = endpoint(&[]);
+    for (name, value, advice) in [
+        (
+            "AWS_ACCESS_KEY_ID",
+            "SECRET 1",
+            "only ASCII letters, digits",
+        ),
+        ("AWS_SECRET_ACCESS_KEY", "hidden\n", "without a line break"),
+        ("AWS_SESSION_TOKEN", "'SECRET'", "without quotes"),
+        ("AWS_REGION", "eu-west-1\r", "without a line break"),
+    ] {
+        let variables = [
+            ("AWS_ACCESS_KEY_ID", "a"),
+            ("AWS_SECRET_ACCESS_KEY", "SECRET"),
+            (name, value),
+        ];
+        let output = run(&format!("queue list --endpoint-url {url}"), &variables);
+        assert_exit(&output, 1, &[&format!("{name} is malformed"), advice]);
+        assert!(!output.notes.contains(value.trim()));
+    }
+}
