@@ -18,7 +18,7 @@ const GROUPS: [(&str, &str); 7] = [
     ),
     (
         "Operate a cluster",
-        "cluster node partition drain backup encryption volume",
+        "cluster node partition backup encryption volume",
     ),
     ("Diagnose and test", "doctor top version bench chaos"),
     ("Set up the shell", "context completion man"),

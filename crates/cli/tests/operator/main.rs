@@ -8,6 +8,7 @@
 mod apply;
 mod apply_events;
 mod apply_topics;
+mod attributes;
 mod connection;
 mod contexts;
 mod dev;
@@ -16,6 +17,7 @@ mod events;
 mod fake;
 mod iam_roles;
 mod messages;
+mod missing_queues;
 mod options;
 mod proxy_variables;
 mod queues;

@@ -141,6 +141,14 @@ fn topics_and_subscriptions_are_changed_and_deleted_only_with_confirmation() {
             "topic set events --subscription jobs FilterPolicy={",
             "FilterPolicy",
         ),
+        (
+            "topic set events Policy={",
+            "Policy: invalid policy document",
+        ),
+        (
+            "topic create x DisplayName=a\tb",
+            "DisplayName: expected at most",
+        ),
         ("topic create x Foo=1", "Foo: unknown attribute"),
         (
             "topic create x FifoTopic=false FifoThroughputScope=Topic",

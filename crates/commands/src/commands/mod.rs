@@ -128,6 +128,7 @@ pub enum Command {
     /// Create, verify, restore and prune backups.
     Backup(Group<ConnectionArgs, backup::Command>),
     /// Shut down one node gracefully; an alias of `node stop`.
+    #[command(hide = true)]
     Drain(cluster::stop::Drain),
     /// Modify the data directory of a stopped node.
     #[command(subcommand)]

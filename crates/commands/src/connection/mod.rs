@@ -10,6 +10,7 @@ pub mod endpoint;
 mod failover;
 pub mod pages;
 pub mod port;
+mod queue_owners;
 pub mod retry;
 pub mod sqs;
 

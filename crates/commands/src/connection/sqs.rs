@@ -2,7 +2,7 @@
 
 use super::admin::{Connection, RefusedAction, Unsupported};
 use super::endpoint::EndpointQueues;
-use super::{DEFAULT_TENANT, TenantArgs};
+use super::{DEFAULT_TENANT, TenantArgs, queue_owners};
 use anyhow::{bail, ensure};
 use hikyaku_admin_api::QueueStats;
 use hikyaku_admin_api::operations::{ListQueueNumbers, QueueOperation, QueuePage};
@@ -17,6 +17,8 @@ pub enum TenantQueues {
         connection: Box<Connection>,
         /// Its id or its name.
         tenant: String,
+        /// Whether the error for a missing queue names the tenants that have one. Not if `--tenant` was given.
+        suggests_tenants: bool,
     },
     /// As the owner of access keys.
     Endpoint(Box<EndpointQueues>),
@@ -42,16 +44,24 @@ impl TenantQueues {
         Ok(Self::Operator {
             connection,
             tenant: tenant.unwrap_or_else(|| DEFAULT_TENANT.to_owned()),
+            suggests_tenants: args.tenant.is_none(),
         })
     }
 
     /// Runs an admin operation. `QueueUrl` may be a queue's name.
     pub async fn operate<O: QueueOperation>(&mut self, request: &O) -> anyhow::Result<O::Response> {
         match self {
-            Self::Operator { connection, tenant } => {
-                let response = connection.operate(tenant, request).await;
-                response.map_err(explain_older_node)
-            }
+            Self::Operator {
+                connection, tenant, ..
+            } => match connection.operate(tenant, request).await {
+                Ok(response) => Ok(response),
+                Err(error) => {
+                    let input = serde_json::to_value(request)?;
+                    Err(self
+                        .suggest_tenants(&input, explain_older_node(error))
+                        .await)
+                }
+            },
             Self::Endpoint(_) => bail!(
                 "{} is not part of the SQS API: use --admin to connect to a node's admin port",
                 O::DECLARATION.name
@@ -79,9 +89,30 @@ impl TenantQueues {
 
     /// Runs an SQS action. `QueueUrl` may be a queue's name. Returns the output, `null` if it has none.
     pub async fn run(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
+        match self.run_without_hint(action, input).await {
+            Ok(output) => Ok(output),
+            Err(error) => Err(self.suggest_tenants(input, error).await),
+        }
+    }
+
+    /// The same for a caller that expects missing queues, and so saves the search of other tenants for each.
+    pub async fn run_without_hint(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
         match self {
-            Self::Operator { connection, tenant } => connection.sqs(tenant, action, input).await,
+            Self::Operator {
+                connection, tenant, ..
+            } => connection.sqs(tenant, action, input).await,
             Self::Endpoint(queues) => queues.run(action, input).await,
+        }
+    }
+
+    async fn suggest_tenants(&mut self, input: &Value, error: anyhow::Error) -> anyhow::Error {
+        match self {
+            Self::Operator {
+                connection,
+                suggests_tenants: true,
+                ..
+            } => queue_owners::add_hint(connection, input, error).await,
+            Self::Operator { .. } | Self::Endpoint(_) => error,
         }
     }
 }

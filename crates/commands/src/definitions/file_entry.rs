@@ -37,13 +37,46 @@ impl Problem {
 
 /// The error for a key that is not among the known ones.
 pub fn unknown_attribute<'a>(key: &str, known: impl Iterator<Item = &'a str>) -> anyhow::Error {
-    let distance = |known: &str| strsim::levenshtein(&known.to_lowercase(), &key.to_lowercase());
+    // The prefix of our own attributes is easily forgotten.
+    let plain = |name: &str| name.to_lowercase().replacen("hikyaku.", "", 1);
+    let distance = |known: &str| strsim::levenshtein(&plain(known), &plain(key));
     match known.map(|it| (distance(it), it)).min() {
         Some((..=SUGGESTION_DISTANCE, nearest)) => {
             anyhow!("unknown attribute; did you mean {nearest}?")
         }
         Some(_) | None => anyhow!("unknown attribute"),
     }
+}
+
+/// The unit of a numeric attribute.
+#[derive(Clone, Copy, Debug)]
+pub enum Unit {
+    Seconds,
+    Bytes,
+}
+
+impl Unit {
+    /// The unit that the name of an attribute implies.
+    pub fn of(attribute: &str) -> Option<Self> {
+        let suffixes = [
+            ("Seconds", Self::Seconds),
+            ("Timeout", Self::Seconds),
+            ("Period", Self::Seconds),
+            ("Size", Self::Bytes),
+        ];
+        let mut suffixes = suffixes.into_iter();
+        suffixes.find_map(|(suffix, unit)| attribute.ends_with(suffix).then_some(unit))
+    }
+}
+
+/// Converts a duration or size with a unit to the number that the API takes for the attribute. Other values are unchanged.
+pub fn without_unit(attribute: &str, value: String) -> anyhow::Result<String> {
+    let has_unit = value.starts_with(char::is_numeric) && value.ends_with(char::is_alphabetic);
+    Ok(match Unit::of(attribute).filter(|_| has_unit) {
+        Some(Unit::Seconds) => hikyaku_units::seconds::<u64>(&value)?.to_string(),
+        Some(Unit::Bytes) => hikyaku_units::bytes::<u64>(&value)?.to_string(),
+        None => value,
+    })
 }
 
 /// The name of a dead-letter queue.

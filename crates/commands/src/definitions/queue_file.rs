@@ -3,19 +3,14 @@
 //! Names and values are validated here with the server's own parsers. Rules that depend on existing queues are checked
 //! when the changes are planned.
 
-use super::file_entry::{
-    DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Problem, TAGS, parse_target, tag_texts, text,
-    unknown_attribute,
-};
+use super::file_entry::{Problem, TAGS, tag_texts, text};
 use super::home::{Home, ORIGIN};
 use super::place::{Kind, Place, kind_and_name, subject};
+use super::queue_attributes::{ParsedAttributes, explain};
 use super::tree::Definition;
 use crate::output::escape;
 use anyhow::{Context, anyhow, bail, ensure};
 use hikyaku_admin_api::schedules::{join_name, split_name};
-use hikyaku_sqs::error::SqsError;
-use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
-use hikyaku_sqs::queue_attributes::redrive::MAX_RECEIVE_COUNT as RECEIVES_MAX;
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use hikyaku_sqs::queue_name::QueueName;
 use hikyaku_sqs::tags::Tags;
@@ -25,9 +20,6 @@ use std::io::stdin;
 use std::path::Path;
 use toml::{Table, Value};
 use toml_edit::{Document, Item, TableLike};
-
-/// How often a message is received before it is a dead letter, if the file does not say.
-const DEFAULT_RECEIVES: u32 = 3;
 
 /// Problems that one error lists.
 const PROBLEMS_SHOWN: usize = 50;
@@ -243,14 +235,6 @@ fn key_lines(
     lines
 }
 
-/// An error of the SQS parsers, with the detail that AWS's message omits.
-pub fn explain(error: SqsError) -> anyhow::Error {
-    match error.detail {
-        Some(detail) => anyhow!("{} ({detail})", error.message.trim_end_matches('.')),
-        None => anyhow!(error.message),
-    }
-}
-
 /// Advice for a file that looks like the configuration of another SQS emulator.
 fn format_hint(text: &str) -> &'static str {
     let mut lines = text
@@ -277,14 +261,9 @@ fn parse_queue(name: &str, table: Table, problems: &mut Vec<Problem>) -> WantedQ
             return wanted;
         }
     };
-    let has_target = table.contains_key(DEAD_LETTER_QUEUE);
-    let (mut target, mut receives) = (None, DEFAULT_RECEIVES);
+    let mut attributes = Table::new();
     for (key, value) in table {
         let parsed = match key.as_str() {
-            DEAD_LETTER_QUEUE => parse_target(value).map(|it| target = Some(it)),
-            MAX_RECEIVE_COUNT if !has_target => Err(anyhow!("requires {DEAD_LETTER_QUEUE}")),
-            MAX_RECEIVE_COUNT => parse_receives(value).map(|it| receives = it),
-            "RedrivePolicy" if has_target => Err(anyhow!("conflicts with {DEAD_LETTER_QUEUE}")),
             TAGS => parse_tags(&name, value).map(|it| wanted.tags = Some(it)),
             "fifo" | "FifoQueue" => check_type(&name, value),
             _ if is_misplaced_topic(&name, &key, &value) => Err(anyhow!(
@@ -297,15 +276,21 @@ fn parse_queue(name: &str, table: Table, problems: &mut Vec<Problem>) -> WantedQ
                     "quote a key that contains a dot: \"Hikyaku.{name}\""
                 ))
             }
-            _ => parse_attribute(&key, value).map(|it| {
-                wanted.attributes.insert(key.clone(), it);
-            }),
+            _ => {
+                attributes.insert(key, value);
+                continue;
+            }
         };
         if let Err(cause) = parsed {
             report(&key, cause);
         }
     }
-    wanted.dead_letters = target.map(|target| (target, receives));
+    let parsed = ParsedAttributes::parse(attributes, &[TAGS]);
+    for (key, cause) in parsed.problems {
+        report(&key, cause);
+    }
+    wanted.attributes = parsed.attributes;
+    wanted.dead_letters = parsed.dead_letters;
     if name.is_fifo() {
         wanted
             .attributes
@@ -319,23 +304,6 @@ fn is_misplaced_topic(queue: &QueueName, key: &str, value: &Value) -> bool {
     matches!(queue.as_str(), "topic" | "topics")
         && value.is_table()
         && Attribute::from_name(key).is_none()
-}
-
-fn parse_attribute(key: &str, value: Value) -> anyhow::Result<String> {
-    if Attribute::from_name(key).is_none() {
-        let known = Attribute::ALL.into_iter().map(Attribute::as_str);
-        let known = known.chain([DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, TAGS]);
-        return Err(unknown_attribute(key, known));
-    }
-    let value = text(value)?;
-    AttributeChanges::parse([(key, &*value)]).map_err(explain)?;
-    Ok(value)
-}
-
-fn parse_receives(value: Value) -> anyhow::Result<u32> {
-    let count = text(value)?.parse().ok();
-    let count = count.filter(|count| (1..=RECEIVES_MAX).contains(count));
-    count.with_context(|| format!("expected an integer from 1 to {RECEIVES_MAX}"))
 }
 
 fn parse_tags(name: &QueueName, value: Value) -> anyhow::Result<BTreeMap<String, String>> {

@@ -97,7 +97,9 @@ pub fn explain_rejection(
         let clearer = match reason.trim_start_matches("Attributes Reason: ") {
             "AttributeName" => rejected_attribute(given, known),
             "SQS endpoint ARN" => Some(format!("invalid endpoint: {EXPECTED_ENDPOINT}")),
-            _ => reason.starts_with(INVALID).then(|| reason.to_owned()),
+            bare => clearer_cause(bare.trim_start_matches(INVALID))
+                .map(|(key, cause)| format!("{key}: {cause}"))
+                .or_else(|| reason.starts_with(INVALID).then(|| reason.to_owned())),
         };
         if let Some(clearer) = clearer {
             *message = clearer;
@@ -126,12 +128,22 @@ fn explain(error: SnsError) -> String {
         // Unknown names are rejected when the file is parsed.
         "AttributeName" => ONLY_FIFO,
         "SQS endpoint ARN" => EXPECTED_ENDPOINT,
-        "Invalid FifoThroughputScope: Topic" | "Invalid FifoThroughputScope: " => {
-            "cannot be changed back from MessageGroup"
-        }
-        "Policy Error: null" => "invalid policy document",
-        "DisplayName" => "expected at most 100 characters, without control characters",
-        message => message,
+        message => clearer_cause(message).map_or(message, |(_, cause)| cause),
     }
     .to_owned()
+}
+
+/// The attribute and the cause, for a message of SNS that gives no cause.
+fn clearer_cause(message: &str) -> Option<(&'static str, &'static str)> {
+    match message {
+        "Invalid FifoThroughputScope: Topic" | "Invalid FifoThroughputScope: " => {
+            Some((THROUGHPUT_SCOPE, "cannot be changed back from MessageGroup"))
+        }
+        "Policy Error: null" => Some(("Policy", "invalid policy document")),
+        "DisplayName" => Some((
+            "DisplayName",
+            "expected at most 100 characters, without control characters",
+        )),
+        _ => None,
+    }
 }

@@ -5,6 +5,7 @@
 
 use super::file_entry::{
     DEAD_LETTER_QUEUE, Problem, Strings, TAGS, parse_target, tag_texts, text, unknown_attribute,
+    without_unit,
 };
 use super::place::{Kind, Place};
 use super::subscriber::masked;
@@ -87,7 +88,7 @@ impl Definition {
             (Kind::Bus | Kind::Rule | Kind::Target | Kind::Schedule, _, Value::Datetime(time)) => {
                 time.to_string()
             }
-            (_, _, value) => text(value)?,
+            (_, _, value) => without_unit(key, text(value)?)?,
         };
         self.attributes.insert(key.to_owned(), text);
         Ok(())

@@ -5,7 +5,8 @@ use super::state::QueueState;
 use super::tag_steps::TagSteps;
 use crate::definitions::file_entry::{Problem, Strings, TAGS};
 use crate::definitions::place::Place;
-use crate::definitions::queue_file::{WantedQueue, explain};
+use crate::definitions::queue_attributes::{ONLY_FIFO, explain, redrive_policy};
+use crate::definitions::queue_file::WantedQueue;
 use crate::definitions::subscriber::REDRIVE_POLICY;
 use hikyaku_sqs::error::SqsError;
 use hikyaku_sqs::queue_attributes::QueueAttributes;
@@ -13,7 +14,7 @@ use hikyaku_sqs::queue_attributes::changes::AttributeChanges;
 use hikyaku_sqs::queue_attributes::option_tags::{changes_of, merge};
 use hikyaku_sqs::queue_attributes::table::{DEAD_LETTER, QueueAttributeName as Attribute};
 use hikyaku_sqs::queue_name::QueueName;
-use serde_json::{Value, json};
+use serde_json::Value;
 
 const ON_EXPIRY: &str = Attribute::OnExpiry.as_str();
 
@@ -222,11 +223,6 @@ fn is_declared(wanted: &WantedQueue, attribute: Attribute) -> bool {
     is_implied || value(attribute).is_some()
 }
 
-fn redrive_policy(target: &str, receives: u32) -> Strings {
-    let policy = json!({ "deadLetterTargetArn": target, "maxReceiveCount": receives });
-    Strings::from([(REDRIVE_POLICY.to_owned(), policy.to_string())])
-}
-
 /// Applies attributes as the server would.
 fn validate(
     queue: &str,
@@ -243,7 +239,7 @@ fn validate(
             Attribute::from_name(key).is_some_and(|it| !it.definition().is_settable(false));
         // SQS reports most FIFO attributes as unknown on a standard queue.
         if is_fifo_only && error == SqsError::unknown_attribute(key) {
-            return Problem::new(queue, key, "only FIFO queues have this attribute");
+            return Problem::new(queue, key, ONLY_FIFO);
         }
         Problem::new(queue, key, explain(error))
     })

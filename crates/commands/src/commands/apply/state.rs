@@ -47,7 +47,7 @@ pub trait Sqs {
 
 impl Sqs for TenantQueues {
     async fn call(&mut self, action: &str, input: &Value) -> anyhow::Result<Value> {
-        self.run(action, input).await
+        self.run_without_hint(action, input).await
     }
 
     async fn admin<O: QueueOperation>(&mut self, request: &O) -> anyhow::Result<O::Response> {

@@ -1,4 +1,4 @@
-//! `hikyaku node stop`, also available as `hikyaku drain`: graceful shutdown of one node.
+//! `hikyaku node stop`, and its hidden alias `hikyaku drain`: graceful shutdown of one node.
 //!
 //! It stops the node at the first address or none. Without `--force` it fails while another member is unreachable: with two of
 //! three nodes stopped there is no majority.
@@ -7,13 +7,14 @@ use crate::commands::{Unhealthy, block_on};
 use crate::connection::ConnectionArgs;
 use crate::connection::admin::Connection;
 use crate::output::table::Table;
-use crate::output::{names, note};
+use crate::output::{confirm, is_interactive, names, note};
 use anyhow::{Error, ensure};
 use clap::Args;
 use hikyaku_admin::status::is_member;
 use hikyaku_proto::admin as wire;
 use hikyaku_units::{seconds, within};
 use serde_json::json;
+use std::io::{IsTerminal, stdout};
 
 #[derive(Debug, Args)]
 pub struct Stop {
@@ -34,6 +35,10 @@ pub struct Drain {
 
     #[command(flatten)]
     stop: Stop,
+
+    /// Skip the confirmation prompt, which appears only on a terminal.
+    #[arg(long)]
+    yes: bool,
 }
 
 impl Stop {
@@ -48,6 +53,10 @@ impl Drain {
             "`hikyaku drain` stops the node and leaves its replicas on it; `hikyaku node drain` moves them away and \
              keeps it running",
         );
+        // A script that was started from a terminal and captures the report must not wait for an answer.
+        if is_interactive() && stdout().is_terminal() {
+            confirm("stop the node", self.yes)?;
+        }
         self.stop.run(&self.args)
     }
 }

@@ -1,5 +1,6 @@
 //! `hikyaku queue`: the queues of a tenant.
 
+mod attributes;
 mod blocked;
 mod consumption;
 mod groups;
@@ -12,11 +13,12 @@ pub mod top;
 use super::block_on;
 use crate::connection::TenantArgs;
 use crate::connection::sqs::TenantQueues;
-use crate::definitions::file_entry::Strings;
+use crate::definitions::file_entry::without_unit;
 use crate::output::progress::Progress;
 use crate::output::table::{Cell, Table};
 use crate::output::{escape, note};
 use anyhow::{Context, bail};
+use attributes::{create, set};
 use blocked::Blocked;
 use clap::{Args, Subcommand, ValueEnum};
 use hikyaku_admin_api::Handover;
@@ -65,7 +67,8 @@ pub enum Command {
         #[command(flatten)]
         one: One,
 
-        /// SQS queue attributes, such as `VisibilityTimeout=60`.
+        /// SQS queue attributes, such as `VisibilityTimeout=60`. `DeadLetterQueue=QUEUE` sets `RedrivePolicy`, with
+        /// `MaxReceiveCount=COUNT` or else 3.
         #[arg(value_name = "NAME=VALUE", value_parser = pair)]
         attributes: Vec<(String, String)>,
     },
@@ -74,7 +77,7 @@ pub enum Command {
         #[command(flatten)]
         one: One,
 
-        /// SQS queue attributes, such as `VisibilityTimeout=60`. To remove a policy or an option, use an empty value.
+        /// Attributes as for `queue create`. To remove a policy, an option or the dead-letter queue, use an empty value.
         #[arg(value_name = "NAME=VALUE", value_parser = pair, required = true)]
         attributes: Vec<(String, String)>,
     },
@@ -134,18 +137,7 @@ pub enum Sort {
 /// Parses an attribute, `NAME=VALUE`. A duration or size with a unit becomes the number that the API expects.
 pub fn pair(text: &str) -> anyhow::Result<(String, String)> {
     let (name, value) = text.split_once('=').context("expected NAME=VALUE")?;
-    let has_unit = value.starts_with(char::is_numeric) && value.ends_with(char::is_alphabetic);
-    let is_duration = ["Seconds", "Timeout", "Period"]
-        .iter()
-        .any(|suffix| name.ends_with(suffix));
-    let value = if has_unit && is_duration {
-        hikyaku_units::seconds::<u64>(value)?.to_string()
-    } else if has_unit && name.ends_with("Size") {
-        hikyaku_units::bytes::<u64>(value)?.to_string()
-    } else {
-        value.to_owned()
-    };
-    Ok((name.to_owned(), value))
+    Ok((name.to_owned(), without_unit(name, value.to_owned())?))
 }
 
 impl Command {
@@ -354,61 +346,6 @@ async fn read_history(
     let described = replay::describe(queues, queue).await;
     let warn = |error: &_| note(&format!("warning: cannot read the history: {error}"));
     described.inspect_err(warn).ok()
-}
-
-async fn create(
-    args: &TenantArgs,
-    queue: &str,
-    attributes: Vec<(String, String)>,
-) -> anyhow::Result<()> {
-    let mut attributes = Strings::from_iter(attributes);
-    if queue.ends_with(".fifo") {
-        let is_fifo = attributes.entry("FifoQueue".to_owned());
-        is_fifo.or_insert_with(|| "true".to_owned());
-    }
-    let input = json!({ "QueueName": queue, "Attributes": attributes });
-    let mut queues = TenantQueues::open(args).await?;
-    queues.run("CreateQueue", &input).await?;
-    drop(queues);
-    show_one(args, queue, None).await
-}
-
-async fn set(
-    args: &TenantArgs,
-    queue: &str,
-    attributes: Vec<(String, String)>,
-) -> anyhow::Result<()> {
-    let attributes = Strings::from_iter(attributes);
-    let mut queues = TenantQueues::open(args).await?;
-    let warnings = loss_warnings(&mut queues, queue, &attributes).await;
-    let input = json!({ "QueueUrl": queue, "Attributes": attributes });
-    queues.run("SetQueueAttributes", &input).await?;
-    for warning in &warnings {
-        note(warning);
-    }
-    Ok(())
-}
-
-/// A warning for each of these attributes that deletes messages; none if the caller may not read the current ones.
-async fn loss_warnings(queues: &mut TenantQueues, queue: &str, wanted: &Strings) -> Vec<String> {
-    let periods = [Attribute::MessageRetentionPeriod, Attribute::HistorySeconds];
-    let names = periods.map(Attribute::as_str);
-    if !names.iter().any(|name| wanted.contains_key(*name)) {
-        return Vec::new();
-    }
-    let input = json!({ "QueueUrl": queue, "AttributeNames": ["All"] });
-    let Ok(current) = queues.run("GetQueueAttributes", &input).await else {
-        return Vec::new();
-    };
-    let warnings = names.into_iter().filter_map(|name| {
-        let before: u32 = current["Attributes"][name].as_str()?.parse().ok()?;
-        // An empty value turns the history off, and an invalid one fails the request.
-        let after: u32 = wanted.get(name)?.parse().unwrap_or(0);
-        (after < before).then(|| {
-            format!("warning: lowering {name} from {before} s to {after} s deletes older messages")
-        })
-    });
-    warnings.collect()
 }
 
 /// Purges or deletes a queue.

@@ -60,7 +60,10 @@ impl Overview {
 
     /// After an empty list of the default tenant, which the user did not name, points to the queues of other tenants.
     pub async fn suggest_all_tenants(&mut self, args: &TenantArgs, prefix: &str) {
-        let Self::One(TenantQueues::Operator { connection, tenant }) = self else {
+        let Self::One(TenantQueues::Operator {
+            connection, tenant, ..
+        }) = self
+        else {
             return;
         };
         if tenant != DEFAULT_TENANT || args.tenant.is_some() || !args.connection.output.is_text() {
