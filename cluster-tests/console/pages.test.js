@@ -107,12 +107,15 @@ test("a chart has axes, gaps and markers, and gives values to mouse, touch and k
     const step = route.request().url().includes("/day/") ? 300_000 : 10_000;
     return route.fulfill({ json: { start_ms: start, step_ms: step, series, events } });
   });
-  // With three charts in a row instead of five, each has room for more time labels.
-  await page.setViewportSize({ width: 1_190, height: 900 });
+  await page.setViewportSize({ width: 1_280, height: 900 });
   await open(QUEUE);
   const chart = page.getByRole("slider", { name: "Depth" });
   const tip = () => chart.locator(".tip:visible p").allTextContents();
   await chart.getByText("10:30").waitFor();
+  for (const plot of await page.getByRole("slider").all()) {
+    const width = await plot.evaluate((node) => node.clientWidth);
+    assert.ok(width > 350, `a chart is ${width} pixels wide`);
+  }
   await chart.getByText("3K").waitFor();
   await page.getByRole("figure").getByText("0.0033").waitFor();
   assert.equal((await chart.locator(".line").getAttribute("d"))?.match(/M/g)?.length, 2);
@@ -135,6 +138,14 @@ test("a chart has axes, gaps and markers, and gives values to mouse, touch and k
     assert.deepEqual(await tip(), rows);
     assert.equal(await chart.getAttribute("aria-valuetext"), rows.join(", "));
   }
+
+  await page.getByLabel("Activity period").selectOption({ label: "Last 10 minutes" });
+  await chart.getByText("10:52").waitFor();
+  assert.equal(await chart.locator(".gap, .marker").count(), 0);
+  await chart.press("Home");
+  assert.equal((await tip())[0], "2026-03-01 10:50:00");
+  await chart.press("End");
+  assert.deepEqual(await tip(), ["2026-03-01 10:59:50", "All messages: 2,800"]);
 
   await page.getByLabel("Activity period").selectOption("day");
   await chart.getByText("18:00").waitFor();

@@ -629,6 +629,10 @@ pub struct QueueNumbers {
     pub sent_per_second: f64,
     #[prost(double, tag = "6")]
     pub deleted_per_second: f64,
+    #[prost(double, tag = "7")]
+    pub dead_lettered_per_second: f64,
+    #[prost(double, tag = "8")]
+    pub dead_letters_received_per_second: f64,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct ConsumptionRequest {
@@ -701,6 +705,8 @@ pub struct QueueConsumption {
     pub oldest_ms: u64,
     #[prost(bool, tag = "15")]
     pub takes_dead_letters: bool,
+    #[prost(uint64, tag = "16")]
+    pub dead_letters_received: u64,
 }
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DurationBucket {

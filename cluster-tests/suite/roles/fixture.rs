@@ -468,7 +468,12 @@ impl Fixture {
         };
         let mut queues = get(format!("queues?tenant={id}")).await?;
         for queue in queues["items"].as_array_mut().context("a page")? {
-            for changing in ["oldest_seconds", "sent_per_second", "deleted_per_second"] {
+            for changing in [
+                "oldest_seconds",
+                "sent_per_second",
+                "deleted_per_second",
+                "growing",
+            ] {
                 queue[changing].take();
             }
         }

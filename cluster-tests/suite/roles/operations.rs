@@ -55,6 +55,8 @@ fn table(name: &str, tenant: &str, key: &str) -> Vec<(&'static str, &'static str
         ("ListQueues", "provisioning read_only tenant", json!({ "tenant": tenant })),
         ("ListQueues", "provisioning read_only tenant", json!({})),
         ("ListQueues", "provisioning read_only tenant", json!({ "cursor": "000000000000-a" })),
+        ("ListAllAdvice", "provisioning read_only tenant", json!({ "tenant": tenant })),
+        ("ListAllAdvice", "provisioning read_only tenant", json!({})),
         ("ListAllTopics", "provisioning read_only tenant", json!({ "tenant": tenant })),
         ("ListAllTopics", "provisioning read_only tenant", json!({})),
         ("ListAllBuses", "provisioning read_only tenant", json!({ "tenant": tenant })),

@@ -12,7 +12,7 @@ macro_rules! tenant_actions {
         queue {
             ListQueueNumbers -> QueuePage, View, Repeatable, Buffered, [], unredacted, list_queue_numbers::list;
             DescribeConsumption -> Consumption, View, Repeatable, Buffered, [], unredacted, consumption::describe;
-            ListAdvice -> AdvicePage, View, Repeatable, Buffered, [], unredacted, consumption::list_advice;
+            ListAdvice -> AdvicePage, View, Repeatable, Buffered, [], unredacted, advice::list;
             PauseQueue -> (), ManageQueues, Change, Always, [QueueUrl, MessageGroupId], unredacted, pause_queue::pause;
             ResumeQueue -> (), ManageQueues, Change, Buffered, [QueueUrl, MessageGroupId], unredacted, pause_queue::resume;
             PeekMessages -> PeekedMessages, ReadMessages, Repeatable, Buffered, [QueueUrl, MessageIds, MessageGroupId], unredacted, messages::peek;

@@ -1,7 +1,13 @@
 //! Advice about a queue whose settings or consumers risk duplicate work or unnoticed loss. Each is one sentence.
+//!
+//! A kind of advice is a code and a constructor here, and a rule in `crates/gateway/src/operator/advice.rs`. Clients show
+//! any kind without knowing it.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
+
+/// The warning of a list in which an [`Assessment`] is not complete.
+pub const INCOMPLETE: &str = "a partition leader is unavailable, so advice may be missing";
 
 /// A single late delete may be a client's retry.
 const LATE_DELETES_MIN: u64 = 2;
@@ -19,6 +25,39 @@ pub struct Advice {
     pub code: String,
     /// A sentence without a full stop.
     pub text: String,
+    /// A few words for a list; empty from an older release.
+    #[serde(default)]
+    #[schema(required)]
+    pub summary: String,
+    /// False for a setting that is risky, but may be intended.
+    #[serde(default = "is_problem_by_default")]
+    #[schema(required)]
+    pub is_problem: bool,
+}
+
+/// An older release does not tell problems from other advice.
+fn is_problem_by_default() -> bool {
+    true
+}
+
+/// All advice about one queue.
+#[derive(Clone, Debug)]
+pub struct Assessment {
+    /// Problems come first.
+    pub advice: Vec<Advice>,
+    /// Whether the leader of every partition responded. Otherwise advice may be missing.
+    pub complete: bool,
+}
+
+/// What recently became of the messages of a queue with a redrive policy.
+#[derive(Clone, Copy, Debug)]
+pub struct DeadLettering<'a> {
+    /// How many moved to the dead-letter queue.
+    pub dead_lettered: u64,
+    /// How many were deleted.
+    pub deleted: u64,
+    /// The name of the dead-letter queue.
+    pub target: &'a str,
 }
 
 /// The settings of a queue with a redrive policy.
@@ -60,12 +99,16 @@ impl Advice {
     pub const NO_RETRY: &str = "NoRetry";
     /// A restriction in the stored policy can match nothing.
     pub const POLICY_MISTAKE: &str = "PolicyMistake";
+    /// Messages have recently moved to the dead-letter queue.
+    pub const DEAD_LETTERING: &str = "DeadLettering";
+    /// The queue holds dead letters that have recently arrived.
+    pub const NEW_DEAD_LETTERS: &str = "NewDeadLetters";
 
     /// For a stored policy that would be rejected as a new one, with the reason.
     #[must_use]
     pub fn on_policy_mistake(queue: &str, reason: &str) -> Self {
         let text = format!("a restriction in its Policy has no effect, so correct it: {reason}");
-        Self::new(queue, Self::POLICY_MISTAKE, text)
+        Self::problem(queue, Self::POLICY_MISTAKE, "policy mistake", text)
     }
 
     /// What follows from a redrive policy alone.
@@ -78,11 +121,11 @@ impl Advice {
                 "its dead-letter queue {} keeps messages for {}, less than its own {}, so dead letters can expire unseen: raise that queue's MessageRetentionPeriod",
                 settings.target, duration(target_ms), duration(settings.retention_ms)
             );
-            Self::new(queue, Self::SHORT_RETENTION, text)
+            Self::risk(queue, Self::SHORT_RETENTION, "short dead-letter retention", text)
         });
         let retry = (settings.max_receive_count == 1).then(|| {
             let text = "maxReceiveCount is 1, so one lost response or restarted consumer makes a dead letter: allow at least 3 receives";
-            Self::new(queue, Self::NO_RETRY, text.to_owned())
+            Self::risk(queue, Self::NO_RETRY, "no retries", text.to_owned())
         });
         retention.into_iter().chain(retry)
     }
@@ -96,7 +139,7 @@ let setting = match deletes.is_queue_timeout { true => "VisibilityTimeout", fals
                 "{percent} % of messages take longer than the {} timeout; p99 is {}, so they can run twice: raise {setting}, or extend it while working",
                 duration(deletes.timeout_ms), duration(deletes.p99_ms)
             );
-            Self::new(queue, Self::SHORT_TIMEOUT, text)
+            Self::problem(queue, Self::SHORT_TIMEOUT, &format!("{percent} % deleted late"), text)
         })
     }
 
@@ -107,15 +150,60 @@ let setting = match deletes.is_queue_timeout { true => "VisibilityTimeout", fals
                 "its backlog of {visible}, which began {} ago, has no consumer: start one, or check its queue URL and permissions",
                 duration(oldest_ms)
             );
-            Self::new(queue, Self::NO_CONSUMERS, text)
+            Self::problem(queue, Self::NO_CONSUMERS, "no consumer", text)
         })
     }
 
-    fn new(queue: &str, code: &str, text: String) -> Self {
+    /// `None` if no message has moved to the dead-letter queue.
+    pub fn on_dead_lettering(queue: &str, messages: DeadLettering<'_>) -> Option<Self> {
+        let DeadLettering {
+            dead_lettered,
+            deleted,
+            target,
+        } = messages;
+        if dead_lettered == 0 {
+            return None;
+        }
+        let finished = dead_lettered + deleted;
+        let summary = match dead_lettered * 100 / finished {
+            0 => "under 1 % dead-lettered".to_owned(),
+            percent => format!("{percent} % dead-lettered"),
+        };
+        let text = format!(
+            "{dead_lettered} of {finished} recent messages moved to its dead-letter queue {target}: find out why its consumers do not delete them"
+        );
+        Some(Self::problem(queue, Self::DEAD_LETTERING, &summary, text))
+    }
+
+    /// For a queue that holds `count` recent dead letters; `None` if that is 0.
+    pub fn on_new_dead_letters(queue: &str, count: u64) -> Option<Self> {
+        let summary = match count {
+            0 => return None,
+            1 => "1 new dead letter".to_owned(),
+            _ => format!("{count} new dead letters"),
+        };
+        let text = format!(
+            "it holds {summary}: inspect the messages, fix the cause, and then redrive or delete them"
+        );
+        Some(Self::problem(queue, Self::NEW_DEAD_LETTERS, &summary, text))
+    }
+
+    /// Advice that needs action. The console's header counts the queues that have any.
+    fn problem(queue: &str, code: &str, summary: &str, text: String) -> Self {
         Self {
             queue: queue.to_owned(),
             code: code.to_owned(),
             text,
+            summary: summary.to_owned(),
+            is_problem: true,
+        }
+    }
+
+    /// Advice about a setting that may be intended. As a problem it would never end, and so would hide others.
+    fn risk(queue: &str, code: &str, summary: &str, text: String) -> Self {
+        Self {
+            is_problem: false,
+            ..Self::problem(queue, code, summary, text)
         }
     }
 }
@@ -185,6 +273,21 @@ mod tests {
         let is_advised =
             |visible, oldest_ms| Advice::on_unconsumed("jobs", visible, oldest_ms).is_some();
         assert!(is_advised(1, 60_000) && !is_advised(1, 59_999) && !is_advised(0, 60_000));
+    }
+
+    #[test]
+    fn any_dead_letter_deserves_advice_with_its_share() {
+        let summary = |dead_lettered, deleted| {
+            let messages = DeadLettering {
+                dead_lettered,
+                deleted,
+                target: "failed",
+            };
+            Advice::on_dead_lettering("jobs", messages).map(|advice| advice.summary)
+        };
+        assert_eq!(summary(0, 0), None);
+        assert_eq!(summary(1, 3).unwrap(), "25 % dead-lettered");
+        assert_eq!(summary(1, 100).unwrap(), "under 1 % dead-lettered");
     }
 
     #[test]

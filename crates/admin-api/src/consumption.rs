@@ -39,6 +39,8 @@ shapes! {
         advice: Vec<Advice>,
         /// Requests the next page. There may be one even if this page is empty.
         next_token: Option<String>,
+        /// Whether the leader of every partition responded. Otherwise advice may be missing. An older release omits it.
+        complete: Option<bool>,
     }
 }
 

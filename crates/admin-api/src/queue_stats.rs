@@ -41,6 +41,9 @@ shapes! {
         /// The delete rate, averaged over a few seconds.
         #[schema(required, nullable = false)]
         deleted_per_second: Option<f64>,
+        /// Whether messages wait, and more have arrived than left in the last few seconds. Dead letters count too.
+        #[schema(required, nullable = false)]
+        growing: Option<bool>,
         /// The name of its dead-letter queue; `null` if it has none.
         dead_letter_queue: std::option::Option<String>,
         /// Whether delivery from the whole queue is paused.

@@ -146,6 +146,8 @@ macro_rules! admin_operations {
 
             ListQueues -> Page<v1::Queue>, View, Repeatable, [], v1::lists::queues
                 { GET "/v1/queues" Query "List queues with their statistics" }
+            ListAllAdvice -> Page<v1::AdvisedQueue>, View, Repeatable, [], v1::lists::advice
+                { GET "/v1/advice" Query "List the queues that have advice" }
             ListAllTopics -> Page<v1::Topic>, View, Repeatable, [], v1::lists::topics
                 { GET "/v1/topics" Query "List topics" }
             ListAllBuses -> Page<v1::Bus>, View, Repeatable, [], v1::lists::buses
@@ -161,6 +163,7 @@ macro_rules! admin_operations {
         // that removes what the caller must not see.
         responses {
             AccessKey: OK, versioned, unredacted;
+            AdvisedQueue: OK, unversioned, unredacted;
             AuditRecord: OK, unversioned, redacted_by_handler;
             Bus: OK, unversioned, unredacted;
             Cluster: OK, unversioned, unredacted;

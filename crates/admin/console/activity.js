@@ -1,4 +1,4 @@
-// The charts of a queue, a tenant or the cluster over the last hour or day. They share one cursor.
+// The charts of a queue, a tenant or the cluster over the last ten minutes, hour or day. They share one cursor.
 
 import { readSeries } from "./api.js";
 import { lineChart, markerSymbol } from "./chart.js";
@@ -11,7 +11,17 @@ import { poll } from "./polling.js";
 /** @typedef {import("./chart.js").Unit} Unit */
 
 const INTERVAL_MS = 10_000;
-const PERIODS = { hour: { title: "Last hour" }, day: { title: "Last 24 hours" } };
+
+/**
+ * Each period shows the node's series of a `range`, or only its last `lengthMs`.
+ *
+ * @type {Record<string, { title: string, range: string, lengthMs?: number, isDefault?: boolean }>}
+ */
+const PERIODS = {
+  minutes: { title: "Last 10 minutes", range: "hour", lengthMs: 10 * 60_000 },
+  hour: { title: "Last hour", range: "hour", isDefault: true },
+  day: { title: "Last 24 hours", range: "day" },
+};
 
 /** One error in five minutes must not be rounded to zero. @param {number} value */
 const fineRate = (value) => (value < 1 ? String(Number(value.toPrecision(2))) : rate(value));
@@ -176,7 +186,11 @@ export function activityPanel({ path, permission, charts: chartOptions }, option
 
   /** @returns {Promise<void>} */
   function load() {
-    return section.load((signal) => readSeries([period.value, ...path], signal), show);
+    const { range, lengthMs } = PERIODS[period.value];
+    return section.load(
+      (signal) => readSeries([range, ...path], signal),
+      (data) => show(lengthMs ? lastPart(data, lengthMs) : data),
+    );
   }
 
   const polling = poll(load, INTERVAL_MS);
@@ -185,6 +199,24 @@ export function activityPanel({ path, permission, charts: chartOptions }, option
     for (const part of [section, ...charts]) part.close();
   };
   return { element: section.element, close };
+}
+
+/**
+ * @param {import("./responses.js").TimeSeries} data
+ * @param {number} lengthMs
+ * @returns {import("./responses.js").TimeSeries}
+ */
+function lastPart(data, lengthMs) {
+  const all = Object.entries(data.series);
+  const points = Math.max(...all.map(([, values]) => values.length));
+  const skipped = Math.max(0, points - Math.ceil(lengthMs / data.step_ms));
+  const startMs = data.start_ms + skipped * data.step_ms;
+  return {
+    start_ms: startMs,
+    step_ms: data.step_ms,
+    series: Object.fromEntries(all.map(([name, values]) => [name, values.slice(skipped)])),
+    events: data.events.filter(({ at_ms: atMs }) => atMs >= startMs),
+  };
 }
 
 /** @param {import("./chart.js").Marker} marker */

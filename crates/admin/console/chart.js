@@ -28,7 +28,7 @@ const MARGIN = { top: 16, right: 4, bottom: 22, left: 54 };
 const TICK_GAP = 48;
 const MARKER_REACH = 6;
 const TIP_MARKERS_MAX = 3;
-const TICK_STEPS_MS = [5, 10, 15, 30, 60, 120, 180, 360].map((minutes) => minutes * 60_000);
+const TICK_STEPS_MS = [1, 2, 5, 10, 15, 30, 60, 120, 180, 360].map((minutes) => minutes * 60_000);
 
 /** By how many points each key moves the cursor. @type {Record<string, number>} */
 const KEYS = {

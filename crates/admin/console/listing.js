@@ -9,7 +9,7 @@ import { poll } from "./polling.js";
 export const PAGE_SIZE = 1_000;
 
 /** The most pages that are loaded into the tab. */
-const PAGES_MAX = 250;
+export const PAGES_MAX = 250;
 
 /**
  * @template Item

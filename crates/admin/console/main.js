@@ -11,6 +11,7 @@ import { followStatus } from "./cluster_status.js";
 import { byId, element, setText } from "./dom.js";
 import { poll } from "./polling.js";
 import { queueView } from "./queue.js";
+import { followProblems } from "./queue_advice.js";
 import { queuesView } from "./queues.js";
 import { scheduleView } from "./schedule.js";
 import { schedulesView } from "./schedules.js";
@@ -60,6 +61,9 @@ let shown = "";
 
 /** @type {import("./polling.js").Poll | null} */
 let clusterPolling = null;
+
+/** @type {{ stop: () => void } | null} */
+let problemPolling = null;
 
 /** Where the role begins. */
 function homeAddress() {
@@ -131,6 +135,8 @@ function showIdentity() {
   state.hidden = !may("ViewCluster");
   clusterPolling?.stop();
   clusterPolling = may("ViewCluster") ? followStatus() : null;
+  problemPolling?.stop();
+  problemPolling = may("View") ? followProblems() : null;
   shown = "";
   showAddress();
 }
@@ -156,6 +162,8 @@ byId("skip").addEventListener("click", (event) => {
   event.preventDefault();
   main.focus();
 });
+// On the list of queues, this link changes only the options of the address, which would keep the view as it is.
+byId("problems").addEventListener("click", () => (shown = ""));
 // A new token may have another role.
 startTokenControls(() => identifying.now());
 startBanner();

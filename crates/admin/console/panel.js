@@ -59,24 +59,27 @@ export function panel({ title, permission, controls = [], command }) {
 }
 
 /**
- * A drop-down list whose value is an option of the address. The first choice is the default.
+ * A drop-down list whose value is an option of the address. The default is the choice that says so, or the first.
  *
  * @param {string} label
  * @param {string} name of the option
  * @param {URLSearchParams} options
- * @param {Record<string, { title: string }>} choices
+ * @param {Record<string, { title: string, isDefault?: boolean }>} choices
  * @param {() => void} onChange
  */
 export function choice(label, name, options, choices, onChange) {
+  const values = Object.keys(choices);
+  const byDefault = values.find((value) => choices[value].isDefault) ?? values[0];
+  const initial = values.find((value) => value === options.get(name)) ?? byDefault;
   const onchange = () => {
-    setOption(name, select.selectedIndex === 0 ? "" : select.value);
+    setOption(name, select.value === byDefault ? "" : select.value);
     onChange();
   };
   const select = element(
     "select",
     { "aria-label": label, onchange },
     ...Object.entries(choices).map(([value, { title }]) =>
-      element("option", { value, selected: value === options.get(name) }, title),
+      element("option", { value, selected: value === initial }, title),
     ),
   );
   return select;

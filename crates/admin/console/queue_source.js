@@ -68,6 +68,7 @@ const listed = (queue) => ({
   Bytes: queue.bytes,
   SentPerSecond: queue.sent_per_second,
   DeletedPerSecond: queue.deleted_per_second,
+  Growing: queue.growing ?? false,
   DeadLetterQueue: queue.dead_letter_queue,
   HasPause: queue.paused || queue.paused_groups > 0,
 });

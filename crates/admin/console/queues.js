@@ -1,33 +1,29 @@
-// The queues of one tenant or of all, with what is in them.
+// The queues of one tenant or of all, with what is in them and their advice.
 
 import { identity, may } from "./access.js";
 import { DEFAULT_TENANT, queueAddress, setOption, tenantAddress } from "./address.js";
 import { commandLine } from "./command_line.js";
 import { followDeadLetterQueues } from "./dead_letter_queues.js";
 import { copy } from "./dialog.js";
-import { button, element, setText } from "./dom.js";
+import { button, element, setChildren, setText } from "./dom.js";
 import { count, counted, duration, rate } from "./format.js";
 import { Grid, compare } from "./grid.js";
 import { listSearch } from "./list_search.js";
 import { incompleteness } from "./listing.js";
 import { createQueue } from "./queue_actions.js";
+import { followAdvice, hasProblem } from "./queue_advice.js";
 import { followQueues } from "./queue_source.js";
 import { record, sparkline } from "./sparkline.js";
 
 /** @typedef {import("./queue_source.js").ListedQueue} ListedQueue */
+/** @typedef {import("./queue_advice.js").Advice} Advice */
 /** @typedef {import("./types.js").Route} Route */
 
 /** @param {Pick<ListedQueue, "Visible" | "InFlight" | "Delayed">} queue */
 export const messagesIn = (queue) => queue.Visible + queue.InFlight + queue.Delayed;
 
-/**
- * Whether more comes in than is deleted. Consumers that keep up are a little behind at times.
- *
- * @param {ListedQueue} queue
- */
-function isGrowing(queue) {
-  return queue.SentPerSecond > 1.05 * queue.DeletedPerSecond;
-}
+/** @param {ListedQueue} queue */
+const keyOf = (queue) => `${queue.Tenant}/${queue.Name}`;
 
 /** @type {Record<string, (one: ListedQueue, other: ListedQueue) => number>} */
 const ORDERS = {
@@ -52,18 +48,25 @@ const COLUMNS = [
   { title: "Sent/s", name: "in", sort: "in" },
   { title: "Deleted/s", name: "out", sort: "out" },
   { title: "Trend", name: "trend" },
+  { title: "Advice", name: "sentences" },
 ];
 
+/**
+ * What is known about the queues besides their own numbers.
+ *
+ * @typedef {object} Facts
+ * @property {Set<string>} targets the keys of the dead-letter queues
+ * @property {(queue: ListedQueue) => Advice[]} adviceAbout
+ */
+
 /** What the buttons above the table select. */
-/** @type {Record<string, { title: string, has: (queue: ListedQueue, targets: Set<string>) => boolean }>} */
+/** @type {Record<string, { title: string, has: (queue: ListedQueue, facts: Facts) => boolean }>} */
 const SELECTIONS = {
   "": { title: "All", has: () => true },
+  problems: { title: "Problems", has: (queue, facts) => hasProblem(facts.adviceAbout(queue)) },
   filled: { title: "Not empty", has: (queue) => messagesIn(queue) > 0 },
-  growing: { title: "Growing", has: isGrowing },
-  dead: {
-    title: "Dead-letter queues",
-    has: (queue, targets) => targets.has(`${queue.Tenant}/${queue.Name}`),
-  },
+  growing: { title: "Growing", has: (queue) => queue.Growing },
+  dead: { title: "Dead-letter queues", has: (queue, facts) => facts.targets.has(keyOf(queue)) },
 };
 
 /**
@@ -73,6 +76,10 @@ const SELECTIONS = {
 export function queuesView({ tenant, options }) {
   /** @type {import("./queue_source.js").QueueListing | null} */
   let list = null;
+  /** @type {import("./queue_advice.js").AdviceListing | null} */
+  let advice = null;
+  /** @param {ListedQueue} queue */
+  const adviceAbout = (queue) => advice?.byQueue.get(keyOf(queue)) ?? [];
   let order = options.get("sort") ?? "name";
   let selection = options.get("show") ?? "";
   if (!(order in ORDERS)) order = "name";
@@ -82,7 +89,7 @@ export function queuesView({ tenant, options }) {
     label: "Queues",
     name: "queues",
     columns: COLUMNS,
-    row: queueRow,
+    row: () => queueRow(adviceAbout),
     open: (queue) => (location.hash = queueAddress(queue.Tenant, queue.Name)),
     sort: (wanted) => {
       order = wanted;
@@ -131,19 +138,22 @@ export function queuesView({ tenant, options }) {
     const found = search.filter(queues, (queue) =>
       isShared ? `${queue.Name} ${queue.TenantName} ${queue.Tenant}` : queue.Name,
     );
+    const facts = { targets, adviceAbout };
+    /** @param {string} key of a selection */
+    const isPending = (key) => (key === "dead" && !others) || (key === "problems" && !advice);
     for (const { key, number, tab } of tabs) {
       const { has } = SELECTIONS[key];
-      setText(number, count(found.filter((queue) => has(queue, targets)).length));
-      number.hidden = key === "dead" && !others;
+      setText(number, count(found.filter((queue) => has(queue, facts)).length));
+      number.hidden = isPending(key);
       tab.setAttribute("aria-pressed", String(key === selection));
     }
     const { has } = SELECTIONS[selection];
-    const shown = found.filter((queue) => has(queue, targets)).sort(ORDERS[order]);
+    const shown = found.filter((queue) => has(queue, facts)).sort(ORDERS[order]);
     const hint = may("ManageQueues") ? " Create one here or with an SQS client." : "";
     const empty = `${tenant ? "This tenant has" : "There are"} no queues yet.${hint}`;
-    const isSearching = selection === "dead" && !others;
     let none = queues.length === 0 ? empty : "No queues match.";
-    if (isLoading || isSearching) none = "Loading queues…";
+    if (isLoading || isPending(selection)) none = "Loading queues…";
+    grid.element.classList.toggle("explained", selection === "problems");
     grid.showOrder(order);
     grid.setItems(shown, none);
     totals.show(queues);
@@ -151,6 +161,7 @@ export function queuesView({ tenant, options }) {
       isComplete ? "" : "A partition is unavailable, so message counts may be too low.",
       isTruncated ? `Only the first ${count(queues.length)} queues are shown.` : "",
       incompleteness(others?.warnings ?? []),
+      advice?.warning ?? "",
     ];
     setText(warning, warnings.join(" ").trim());
     warning.hidden = !warnings.some(Boolean);
@@ -163,7 +174,10 @@ export function queuesView({ tenant, options }) {
   };
   const creator = button("Create queue", create, { hidden: !may("ManageQueues") });
   const command = () =>
-    commandLine(tenant, "queue list", [], tenant ? {} : { "all-tenants": true });
+    commandLine(tenant, "queue list", [], {
+      ...(!tenant && { "all-tenants": true }),
+      ...(selection === "problems" && { problems: true }),
+    });
 
   const source = followQueues(tenant, (listing) => {
     list = listing;
@@ -174,7 +188,12 @@ export function queuesView({ tenant, options }) {
     creator.hidden = isShared || !may("ManageQueues");
     search.element.placeholder = isShared ? "Search by queue or tenant" : "Search queues";
     const now = Date.now();
-    if (!isLoading) for (const it of queues) record(`${it.Tenant}/${it.Name}`, messagesIn(it), now);
+    if (!isLoading) for (const queue of queues) record(keyOf(queue), messagesIn(queue), now);
+    show();
+  });
+
+  const advising = followAdvice(tenant, (listing) => {
+    advice = listing;
     show();
   });
 
@@ -212,6 +231,7 @@ export function queuesView({ tenant, options }) {
     ),
     close: () => {
       source.stop();
+      advising.stop();
       othersPolling?.stop();
       grid.close();
     },
@@ -235,12 +255,22 @@ function totalsLine() {
   return { element: line, show };
 }
 
-function queueRow() {
+/** @param {Advice} advice */
+const adviceBadge = ({ summary, text, is_problem: isProblem }) =>
+  element("span", { class: isProblem ? "badge blocked" : "badge", title: text }, summary);
+
+/** @param {Advice} advice */
+const adviceSentence = ({ text }) => element("p", { title: text }, `Advice: ${text}.`);
+
+/** @param {Facts["adviceAbout"]} adviceAbout */
+function queueRow(adviceAbout) {
   const owner = element("a", { tabindex: -1 });
   const link = element("a", { tabindex: -1 });
   const tag = element("span", { class: "tag", hidden: true }, "FIFO");
   const paused = element("span", { class: "badge blocked", hidden: true }, "paused");
-  const cells = COLUMNS.slice(2, -1).map(() => element("span"));
+  const marks = element("span", { class: "marks" });
+  const sentences = element("div");
+  const cells = COLUMNS.slice(2, -2).map(() => element("span"));
   const [waiting, flight, delayed, oldest, sent, deleted] = cells;
   const trend = sparkline(120, 24);
   /** @param {ListedQueue} queue */
@@ -252,6 +282,11 @@ function queueRow() {
     link.title = queue.Name;
     tag.hidden = !queue.Fifo;
     paused.hidden = !queue.HasPause;
+    const advice = adviceAbout(queue);
+    const badges = advice.map(adviceBadge);
+    if (queue.Growing) badges.push(element("span", { class: "badge delayed" }, "growing"));
+    setChildren(marks, badges);
+    setChildren(sentences, advice.map(adviceSentence));
     /** @type {[HTMLElement, number, (number: number) => string][]} */
     const numbers = [
       [waiting, queue.Visible, count],
@@ -264,18 +299,18 @@ function queueRow() {
       setText(cell, format(number));
       cell.classList.toggle("zero", number === 0);
     }
-    sent.classList.toggle("growing", isGrowing(queue));
     const isEmpty = messagesIn(queue) === 0;
     setText(oldest, isEmpty ? "–" : duration(queue.OldestSeconds));
     oldest.classList.toggle("zero", isEmpty);
-    trend.show(`${queue.Tenant}/${queue.Name}`, Date.now());
+    trend.show(keyOf(queue), Date.now());
   };
   return {
     cells: [
-      element("span", {}, link, tag, paused),
+      element("span", {}, element("span", {}, link, tag, paused), marks),
       element("span", {}, owner),
       ...cells,
       element("span", {}, trend.picture),
+      sentences,
     ],
     show,
   };

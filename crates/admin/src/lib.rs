@@ -48,6 +48,7 @@ mod usage_metrics;
 
 pub use authentication::Authenticator;
 pub use client_level::with_client_level;
+pub use hikyaku_admin_api::advice::Assessment;
 pub use hikyaku_admin_api::buses::BusSummary;
 pub use hikyaku_admin_api::topics::TopicSummary;
 pub use hikyaku_admin_api::{QueueRequest, QueueResponse};

@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use hikyaku_admin_api::advice::Assessment;
 use hikyaku_admin_api::buses::BusSummary;
 use hikyaku_admin_api::topics::TopicSummary;
 use hikyaku_admin_api::{QueueRequest, QueueResponse};
@@ -32,6 +33,12 @@ pub trait TenantActions: Send + Sync + 'static {
         &'a self,
         buses: &'a [Arc<QueueRecord>],
     ) -> BoxFuture<'a, Option<Vec<BusSummary>>>;
+
+    /// The same for the advice about queues.
+    fn assess_queues<'a>(
+        &'a self,
+        queues: &'a [Arc<QueueRecord>],
+    ) -> BoxFuture<'a, Option<Vec<Assessment>>>;
 
     /// Runs an action. Queue policies see `source` as the client's address, or loopback if it is `None`.
     fn run<'a>(

@@ -1,9 +1,10 @@
-//! Queues, topics and event buses across tenants.
+//! Queues, their advice, topics and event buses across tenants.
 
 use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 use super::page::list_request;
+use crate::advice::Advice;
 
 list_request! {
     /// Lists queues with their statistics, by tenant id and name.
@@ -46,6 +47,9 @@ pub struct Queue {
     pub sent_per_second: f64,
     /// The delete rate, averaged over a few seconds.
     pub deleted_per_second: f64,
+    /// Whether messages wait, and more have arrived than left in the last few seconds. Dead letters count too.
+    #[serde(default)]
+    pub growing: bool,
     /// The name of its dead-letter queue.
     pub dead_letter_queue: Option<String>,
     /// Whether delivery from the whole queue is paused.
@@ -56,6 +60,65 @@ pub struct Queue {
     pub restoring_from: Option<String>,
     /// Whether every partition leader responded. Otherwise the counts may be too low.
     pub complete: bool,
+}
+
+list_request! {
+    /// Lists the queues that have advice, by tenant id and name. A page examines `limit` queues, so it may be empty.
+    ListAllAdvice {
+        /// Only this tenant, by id or name.
+        tenant: Option<String>,
+        /// Only queues whose names start with this.
+        prefix: Option<String>,
+    }
+}
+
+/// A queue that has advice.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct AdvisedQueue {
+    /// The id of its tenant.
+    pub tenant: String,
+    /// Its name.
+    pub name: String,
+    /// Problems come first.
+    pub advice: Vec<QueueAdvice>,
+}
+
+/// One piece of advice about a queue.
+#[derive(Clone, Debug, PartialEq, Serialize, Deserialize, ToSchema)]
+pub struct QueueAdvice {
+    /// Its kind, such as `NewDeadLetters`. Later releases may add kinds.
+    pub code: String,
+    /// A few words for a list. The wording may change.
+    pub summary: String,
+    /// A sentence without a full stop. The wording may change.
+    pub text: String,
+    /// False for a setting that is risky, but may be intended.
+    pub is_problem: bool,
+}
+
+impl From<Advice> for QueueAdvice {
+    fn from(advice: Advice) -> Self {
+        Self {
+            code: advice.code,
+            summary: advice.summary,
+            text: advice.text,
+            is_problem: advice.is_problem,
+        }
+    }
+}
+
+impl QueueAdvice {
+    /// The form that a tenant's operations have.
+    #[must_use]
+    pub fn about(self, queue: &str) -> Advice {
+        Advice {
+            queue: queue.to_owned(),
+            code: self.code,
+            text: self.text,
+            summary: self.summary,
+            is_problem: self.is_problem,
+        }
+    }
 }
 
 list_request! {

@@ -40,7 +40,10 @@ pub use iam_roles::{
 pub use issuers::{Issuer, IssuerChanges, IssuerDefinition, KeySource, ListIssuers, PutIssuer};
 pub use keys::{AccessKey, CreatedKey, KeyChanges, KeyState, ListKeys, NewKey, SHORTCUTS};
 pub use limits::{Limits, LimitsPatch, UNLIMITED};
-pub use lists::{Bus, ListAllBuses, ListAllTopics, ListQueues, Queue, Topic};
+pub use lists::{
+    AdvisedQueue, Bus, ListAllAdvice, ListAllBuses, ListAllTopics, ListQueues, Queue, QueueAdvice,
+    Topic,
+};
 pub use page::{PAGE_SIZE_DEFAULT, PAGE_SIZE_MAX, Page, Paged, Paging};
 pub use plans::{ListPlans, Plan, PlanChanges, PlanDefinition, UpdatedPlan};
 pub use requests::*;

@@ -13,7 +13,7 @@ pub struct Outcomes {
     pub late_deletes: u64,
     /// Messages that moved to the dead-letter queue.
     pub dead_lettered: u64,
-    /// Dead letters that arrived in the queue. Only metrics have them.
+    /// Dead letters that arrived in the queue.
     pub dead_letters_received: u64,
     /// Messages whose retention or time to live ended.
     pub expired: u64,

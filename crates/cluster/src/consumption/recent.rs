@@ -77,7 +77,7 @@ impl QueueConsumption {
             processing: durations_from_wire(&more.processing),
             timeouts: durations_from_wire(&more.timeouts),
             missed_timeouts: durations_from_wire(&more.missed_timeouts),
-            dead_letters_received: 0,
+            dead_letters_received: more.dead_letters_received,
         };
         outcomes.processing.max_ms = more.processing_max_ms;
         self.outcomes.add(&outcomes);
@@ -111,6 +111,7 @@ impl QueueConsumption {
             redelivered: outcomes.redelivered,
             late_deletes: outcomes.late_deletes,
             dead_lettered: outcomes.dead_lettered,
+            dead_letters_received: outcomes.dead_letters_received,
             expired: outcomes.expired,
             processing: durations_to_wire(&outcomes.processing),
             timeouts: durations_to_wire(&outcomes.timeouts),

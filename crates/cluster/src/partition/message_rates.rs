@@ -30,6 +30,10 @@ pub struct MessageRates {
     pub sent: f64,
     /// Deletes that succeeded.
     pub deleted: f64,
+    /// Messages that moved to the dead-letter queue.
+    pub dead_lettered: f64,
+    /// Dead letters that arrived from other queues.
+    pub dead_letters_received: f64,
 }
 
 impl MessageRates {
@@ -37,6 +41,8 @@ impl MessageRates {
     pub fn add(&mut self, more: Self) {
         self.sent += more.sent;
         self.deleted += more.deleted;
+        self.dead_lettered += more.dead_lettered;
+        self.dead_letters_received += more.dead_letters_received;
     }
 }
 
@@ -100,6 +106,8 @@ impl LatestRates {
 struct Counted {
     sent: usize,
     deleted: usize,
+    dead_lettered: usize,
+    dead_letters_received: usize,
 }
 
 /// Counts the messages of the current period and the last ones.
@@ -129,6 +137,11 @@ impl RateCounter {
             .count(queue, |counts| counts.deleted += messages);
     }
 
+    pub fn count_dead_letter(&mut self, source: QueueId, target: QueueId) {
+        self.queues.entry(source).or_default()[0].dead_lettered += 1;
+        self.queues.entry(target).or_default()[0].dead_letters_received += 1;
+    }
+
     pub fn count_outcomes(&self, queue: QueueId, outcomes: &Outcomes) {
         self.latest
             .count(queue, |counts| counts.outcomes.add(outcomes));
@@ -152,17 +165,20 @@ impl RateCounter {
         let seconds = self.lengths.iter().sum::<Duration>().as_secs_f64();
         let mut latest = BTreeMap::new();
         self.queues.retain(|queue, periods| {
-            let sum = |of: fn(&Counted) -> usize| periods[..PERIODS].iter().map(of).sum::<usize>();
-            let (sent, deleted) = (sum(|it| it.sent), sum(|it| it.deleted));
+            let rate = |count: fn(&Counted) -> usize| {
+                periods[..PERIODS].iter().map(count).sum::<usize>() as f64 / seconds
+            };
+            let rates = MessageRates {
+                sent: rate(|period| period.sent),
+                deleted: rate(|period| period.deleted),
+                dead_lettered: rate(|period| period.dead_lettered),
+                dead_letters_received: rate(|period| period.dead_letters_received),
+            };
             periods.rotate_right(1);
             periods[0] = Counted::default();
-            if sent + deleted == 0 || seconds == 0.0 {
+            if seconds == 0.0 || rates == MessageRates::default() {
                 return false;
             }
-            let rates = MessageRates {
-                sent: sent as f64 / seconds,
-                deleted: deleted as f64 / seconds,
-            };
             latest.insert(*queue, rates);
             true
         });

@@ -19,6 +19,9 @@ use crate::partition::MessageRates;
 /// How long a leader may take to answer.
 const ANSWER_LIMIT: Duration = Duration::from_secs(3);
 
+/// By what factor arrivals must exceed departures in a growing queue. Consumers that keep up are a little behind at times.
+const GROWTH_FACTOR_MIN: f64 = 1.05;
+
 /// What a queue has, over all its partitions.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 pub struct QueueNumbers {
@@ -28,11 +31,19 @@ pub struct QueueNumbers {
     pub stored_bytes: u64,
     /// The age of the oldest message.
     pub oldest_ms: u64,
-    /// How many are sent and deleted in a second.
+    /// How many arrive and leave in a second.
     pub rates: MessageRates,
 }
 
 impl QueueNumbers {
+    /// Whether messages wait, and more arrive than leave. Dead letters count for both of their queues.
+    pub fn is_growing(&self) -> bool {
+        let waiting = self.counts.visible + self.counts.delayed;
+        let arrivals = self.rates.sent + self.rates.dead_letters_received;
+        let departures = self.rates.deleted + self.rates.dead_lettered;
+        waiting > 0 && arrivals > GROWTH_FACTOR_MIN * departures
+    }
+
     fn add(&mut self, more: Self) {
         self.counts.add(more.counts);
         self.stored_bytes += more.stored_bytes;
@@ -219,6 +230,8 @@ pub fn numbers_to_wire(
             oldest_ms: numbers.oldest_ms,
             sent_per_second: numbers.rates.sent,
             deleted_per_second: numbers.rates.deleted,
+            dead_lettered_per_second: numbers.rates.dead_lettered,
+            dead_letters_received_per_second: numbers.rates.dead_letters_received,
         });
     let (queues, next) = page(queues, |it| it.queue, request.from, message_bytes_max);
     wire::QueueNumbersResponse {
@@ -237,6 +250,8 @@ fn numbers_from_wire(queues: Vec<wire::QueueNumbers>) -> BTreeMap<QueueId, Queue
             rates: MessageRates {
                 sent: queue.sent_per_second,
                 deleted: queue.deleted_per_second,
+                dead_lettered: queue.dead_lettered_per_second,
+                dead_letters_received: queue.dead_letters_received_per_second,
             },
         };
         (QueueId(queue.queue), numbers)

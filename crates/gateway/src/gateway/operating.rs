@@ -4,6 +4,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use futures_util::future::BoxFuture;
+use hikyaku_admin_api::advice::Assessment;
 use hikyaku_admin_api::buses::BusSummary;
 use hikyaku_admin_api::topics::TopicSummary;
 use hikyaku_admin_api::{QueueRequest, QueueResponse};
@@ -20,7 +21,7 @@ use crate::auth::tenant::Tenant;
 use crate::context::RequestContext;
 use crate::http::client::RequestSource;
 use crate::metering::Tally;
-use crate::operator::{self, summaries};
+use crate::operator::{self, advice, summaries};
 use crate::services::sns::regions::home_arn;
 
 impl Gateway {
@@ -43,6 +44,11 @@ impl Gateway {
     /// The same for event buses.
     pub async fn summarise_buses(&self, buses: &[Arc<QueueRecord>]) -> Option<Vec<BusSummary>> {
         Some(summaries::of_buses(self.delivery.get()?, &self.config.region, buses).await)
+    }
+
+    /// The advice about queues of any tenants, in the same order; `None` while the node is starting.
+    pub async fn assess_queues(&self, queues: &[Arc<QueueRecord>]) -> Option<Vec<Assessment>> {
+        Some(advice::assess_all(self.delivery.get()?.node(), queues).await)
     }
 
     /// Runs an action as the root of a tenant: an SQS action or an admin operation. Input and output

@@ -50,6 +50,7 @@ pub(super) async fn list(
             bytes: Some(found.stored_bytes),
             sent_per_second: Some(rounded(found.rates.sent)),
             deleted_per_second: Some(rounded(found.rates.deleted)),
+            growing: Some(found.is_growing()),
             dead_letter_queue: target.map(|target| target.queue.clone()),
             paused: Some(record.descriptor.paused.queue),
             paused_message_groups: Some(record.descriptor.paused.message_groups.clone()),

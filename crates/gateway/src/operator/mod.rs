@@ -3,6 +3,7 @@
 //! The admin port has authorised the caller's role. Queue policies do not apply, so that a `Deny` cannot keep an operator
 //! from unblocking a queue. A handler finds queues only through its [`Call`], which confines it to one tenant.
 
+pub(crate) mod advice;
 mod buses;
 mod call;
 mod consumption;

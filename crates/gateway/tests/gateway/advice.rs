@@ -112,7 +112,10 @@ async fn dead_letters_are_recognised_after_their_queue_and_topic_are_deleted() {
         .iter()
         .map(|queue| &queue["Visible"]);
     assert_eq!(visible.collect::<Vec<_>>(), [1, 1]);
-    assert_eq!(run("ListAdvice", json!({})).await["Advice"], json!([]));
+    let page = run("ListAdvice", json!({})).await;
+    let advice = page["Advice"].as_array().unwrap();
+    let codes: Vec<_> = advice.iter().map(|advice| &advice["Code"]).collect();
+    assert_eq!(codes, ["NewDeadLetters", "NewDeadLetters"]);
     let totals = fixture.0.node.outcome_totals(10, |queue| {
         Some(fixture.0.node.catalogue().get(queue)?.tenant)
     });
@@ -123,4 +126,7 @@ async fn dead_letters_are_recognised_after_their_queue_and_topic_are_deleted() {
             .count(),
         2
     );
+
+    sleep(Duration::from_hours(1)).await;
+    assert_eq!(run("ListAdvice", json!({})).await["Advice"], json!([]));
 }

@@ -7,8 +7,8 @@ use crate::listeners::clients::ClientListener;
 use crate::platform::Platform;
 use futures_util::future::BoxFuture;
 use hikyaku_admin::{
-    AdminService, BusSummary, QueueRequest, QueueResponse, StartupState, StopOrder, TenantActions,
-    TopicSummary,
+    AdminService, Assessment, BusSummary, QueueRequest, QueueResponse, StartupState, StopOrder,
+    TenantActions, TopicSummary,
 };
 use hikyaku_cluster::Founding;
 use hikyaku_gateway::Gateway;
@@ -67,6 +67,13 @@ impl TenantActions for GatewayActions {
         buses: &'a [Arc<QueueRecord>],
     ) -> BoxFuture<'a, Option<Vec<BusSummary>>> {
         Box::pin(self.gateway.summarise_buses(buses))
+    }
+
+    fn assess_queues<'a>(
+        &'a self,
+        queues: &'a [Arc<QueueRecord>],
+    ) -> BoxFuture<'a, Option<Vec<Assessment>>> {
+        Box::pin(self.gateway.assess_queues(queues))
     }
 
     fn run<'a>(

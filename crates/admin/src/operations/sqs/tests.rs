@@ -19,7 +19,7 @@ use tokio::time::{sleep, timeout};
 use crate::caller::Caller;
 use crate::detached_actions::DETACHED_ACTIONS_MAX;
 use crate::{
-    AdminService, BusSummary, QueueRequest, QueueResponse, StartupState, TenantActions,
+    AdminService, Assessment, BusSummary, QueueRequest, QueueResponse, StartupState, TenantActions,
     TopicSummary,
 };
 
@@ -50,6 +50,13 @@ impl TenantActions for SlowActions {
         &'a self,
         _: &'a [Arc<QueueRecord>],
     ) -> BoxFuture<'a, Option<Vec<BusSummary>>> {
+        Box::pin(async { None })
+    }
+
+    fn assess_queues<'a>(
+        &'a self,
+        _: &'a [Arc<QueueRecord>],
+    ) -> BoxFuture<'a, Option<Vec<Assessment>>> {
         Box::pin(async { None })
     }
 

@@ -1,9 +1,11 @@
-//! Lists queues, topics and event buses across tenants.
+//! Lists queues, their advice, topics and event buses across tenants.
 
+use hikyaku_admin_api::advice::INCOMPLETE;
 use hikyaku_admin_api::v1;
 use hikyaku_metadata::SourceKind;
 use tonic::Status;
 
+use crate::operations::request::page;
 use crate::service::Call;
 
 pub(crate) async fn queues(
@@ -40,6 +42,7 @@ pub(crate) async fn queues(
             bytes: found.stored_bytes,
             sent_per_second: rounded(found.rates.sent),
             deleted_per_second: rounded(found.rates.deleted),
+            growing: found.is_growing(),
             dead_letter_queue: target.map(|it| it.queue.clone()),
             paused: record.descriptor.paused.queue,
             paused_groups: record.descriptor.paused.message_groups.len() as u64,
@@ -53,6 +56,45 @@ pub(crate) async fn queues(
 /// Rounds to one decimal place: a rate is an average of a few seconds.
 fn rounded(rate: f64) -> f64 {
     (rate * 10.0).round() / 10.0
+}
+
+/// The cursor names the last queue that was examined, so that a page takes bounded work however rare advice is.
+pub(crate) async fn advice(
+    call: &mut Call<'_>,
+    request: v1::ListAllAdvice,
+) -> Result<v1::Page<v1::AdvisedQueue>, Status> {
+    let list = call
+        .tenant_list(&request.tenant, request.limit, &request.cursor)
+        .await?;
+    let none = || Status::unimplemented("this node does not serve SQS requests");
+    let actions = call.service.actions.as_ref().ok_or_else(none)?;
+    let prefix = request.prefix.unwrap_or_default();
+    let catalogue = list.node.catalogue();
+    let records = catalogue.queues_after(list.only, &prefix, list.after, list.size + 1);
+    let examined = page(records, list.size, |last| {
+        format!("{}-{}", last.tenant, last.name)
+    });
+    let assessments = actions.assess_queues(&examined.items).await;
+    let assessments = assessments.ok_or_else(|| Status::unavailable("this node is starting"))?;
+    let mut warnings = Vec::new();
+    if assessments.iter().any(|assessment| !assessment.complete) {
+        warnings.push(INCOMPLETE.to_owned());
+    }
+    let advised = examined
+        .items
+        .iter()
+        .zip(assessments)
+        .filter(|(_, assessment)| !assessment.advice.is_empty())
+        .map(|(record, assessment)| v1::AdvisedQueue {
+            tenant: record.tenant.to_string(),
+            name: record.name.clone(),
+            advice: assessment.advice.into_iter().map(Into::into).collect(),
+        });
+    Ok(v1::Page {
+        items: advised.collect(),
+        next_cursor: examined.next_cursor,
+        warnings,
+    })
 }
 
 pub(crate) async fn topics(

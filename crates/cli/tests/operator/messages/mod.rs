@@ -3,6 +3,7 @@
 mod advice;
 mod blocked;
 mod listing;
+mod problems;
 mod proxy;
 #[cfg(target_os = "linux")]
 mod receive;

@@ -21,6 +21,7 @@ impl LeaderTask {
                     .entry(moved.target)
                     .or_default()
                     .dead_letters_received += 1;
+                self.message_rates.count_dead_letter(queue, moved.target);
             }
             self.holders
                 .note_dead_letters(&effects.dead_letters, |queue| self.owner_of(queue));

@@ -1,9 +1,11 @@
 //! `hikyaku queue`: the queues of a tenant.
 
+mod advice;
 mod attributes;
 mod blocked;
 mod consumption;
 mod groups;
+mod list;
 pub mod listing;
 mod overview;
 mod pause;
@@ -15,18 +17,18 @@ use crate::connection::TenantArgs;
 use crate::connection::sqs::TenantQueues;
 use crate::definitions::file_entry::without_unit;
 use crate::output::progress::Progress;
-use crate::output::table::{Cell, Table};
+use crate::output::table::Table;
 use crate::output::{escape, note};
 use anyhow::{Context, bail};
 use attributes::{create, set};
 use blocked::Blocked;
-use clap::{Args, Subcommand, ValueEnum};
+use clap::{Args, Subcommand};
 use hikyaku_admin_api::Handover;
 use hikyaku_admin_api::operations::{PauseQueue, ResumeQueue};
 use hikyaku_admin_api::replays::ReplayDescription;
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
-use overview::{ListedQueue, Overview};
-use pause::{Pause, paused};
+use list::List;
+use pause::Pause;
 use replay::ReplayArgs;
 use serde_json::{Value, json};
 use std::time::Duration;
@@ -39,20 +41,8 @@ const PAUSED: &str =
 
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// List queues with their message counts.
-    List {
-        /// List only queues whose names start with this prefix.
-        #[arg(default_value = "", hide_default_value = true)]
-        prefix: String,
-
-        /// The sort order.
-        #[arg(long, value_enum, default_value_t = Sort::Name)]
-        sort: Sort,
-
-        /// List the queues of all tenants.
-        #[arg(long)]
-        all_tenants: bool,
-    },
+    /// List queues with their message counts and advice.
+    List(List),
     /// Show the attributes and tags of a queue, the start of its history, and its latest replay.
     Show {
         #[command(flatten)]
@@ -124,16 +114,6 @@ pub struct Sure {
     yes: bool,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Sort {
-    /// By name.
-    Name,
-    /// By message count, largest first.
-    Messages,
-    /// By the age of the oldest message, oldest first.
-    Age,
-}
-
 /// Parses an attribute, `NAME=VALUE`. A duration or size with a unit becomes the number that the API expects.
 pub fn pair(text: &str) -> anyhow::Result<(String, String)> {
     let (name, value) = text.split_once('=').context("expected NAME=VALUE")?;
@@ -143,11 +123,7 @@ pub fn pair(text: &str) -> anyhow::Result<(String, String)> {
 impl Command {
     pub fn run(self, args: &TenantArgs) -> anyhow::Result<()> {
         match self {
-            Self::List {
-                prefix,
-                sort,
-                all_tenants,
-            } => block_on(list(args, &prefix, sort, all_tenants)),
+            Self::List(list) => block_on(list.run(args)),
             Self::Show { one, groups } => block_on(show_one(args, &one.queue, groups)),
             Self::Create { one, attributes } => block_on(create(args, &one.queue, attributes)),
             Self::Set { one, attributes } => block_on(set(args, &one.queue, attributes)),
@@ -160,72 +136,6 @@ impl Command {
             Self::Replay(replay) => block_on(replay.run(args)),
         }
     }
-}
-
-async fn list(
-    args: &TenantArgs,
-    prefix: &str,
-    sort: Sort,
-    all_tenants: bool,
-) -> anyhow::Result<()> {
-    let mut overview = Overview::open(args, all_tenants).await?;
-    let (mut queues, listing) = overview.read(prefix).await?;
-    listing.warn_if_incomplete();
-    match sort {
-        Sort::Name => {}
-        Sort::Messages => queues.sort_by_key(|queue| std::cmp::Reverse(queue.stats.messages())),
-        Sort::Age => queues.sort_by(|one, other| {
-            let age = |queue: &ListedQueue| queue.stats.oldest_seconds.unwrap_or_default();
-            age(other).total_cmp(&age(one))
-        }),
-    }
-    let json = || queues.iter().map(ListedQueue::json).collect();
-    args.connection
-        .output
-        .print(&table(&overview, &queues), json)?;
-    if queues.is_empty() {
-        overview.suggest_all_tenants(args, prefix).await;
-    }
-    Ok(())
-}
-
-fn table(overview: &Overview, queues: &[ListedQueue]) -> Table {
-    let mut table = overview
-        .table(&[
-            "QUEUE",
-            "VISIBLE",
-            "IN FLIGHT",
-            "DELAYED",
-            "OLDEST",
-            "BYTES",
-            "PAUSED",
-            "DEAD-LETTER QUEUE",
-        ])
-        .csv_name("DEAD-LETTER QUEUE", "dead_letters_to");
-    for listed in queues {
-        let queue = &listed.stats;
-        let oldest = queue.oldest_seconds.filter(|_| queue.messages() > 0);
-        table.row(
-            listed.row([
-                queue.name.as_str().into(),
-                queue.visible.to_string().into(),
-                queue.in_flight.to_string().into(),
-                queue.delayed.to_string().into(),
-                oldest.map_or_else(|| Cell::from(""), Cell::Seconds),
-                queue
-                    .bytes
-                    .map_or_else(String::new, |it| it.to_string())
-                    .into(),
-                paused(queue).into(),
-                queue
-                    .dead_letter_queue
-                    .as_deref()
-                    .unwrap_or_default()
-                    .into(),
-            ]),
-        );
-    }
-    table
 }
 
 async fn show_one(args: &TenantArgs, queue: &str, groups: Option<u8>) -> anyhow::Result<()> {

@@ -38,6 +38,11 @@ impl Overview {
         Ok(Self::All(Box::new(connect(args).await?)))
     }
 
+    /// Whether it reads an SQS endpoint instead of an admin port.
+    pub fn is_endpoint(&self) -> bool {
+        matches!(self, Self::One(TenantQueues::Endpoint(_)))
+    }
+
     /// The queues whose names start with `prefix`, by tenant and name, and the listing to warn with.
     pub async fn read(&mut self, prefix: &str) -> anyhow::Result<(Vec<ListedQueue>, Listing)> {
         match self {
@@ -91,6 +96,11 @@ impl Overview {
 }
 
 impl ListedQueue {
+    /// `None` unless all tenants are shown.
+    pub fn tenant_id(&self) -> Option<&str> {
+        self.owner.as_ref().map(|owner| owner.id.as_str())
+    }
+
     /// The cells after those of its tenant.
     pub fn row(&self, cells: impl IntoIterator<Item = Cell>) -> Vec<Cell> {
         let owner = self.owner.iter();
@@ -126,6 +136,7 @@ impl From<v1::Queue> for ListedQueue {
                 bytes: Some(queue.bytes),
                 sent_per_second: Some(queue.sent_per_second),
                 deleted_per_second: Some(queue.deleted_per_second),
+                growing: Some(queue.growing),
                 dead_letter_queue: queue.dead_letter_queue,
                 paused: Some(queue.paused),
                 paused_message_groups: None,
