@@ -44,6 +44,19 @@ test("a queue shows its options, its messages in backoff and its replay", async 
   await groups.getByText(/^backoff, /).waitFor();
 });
 
+test("a queue shows how much of its limit it uses, on its page and in the list", async () => {
+  const Attributes = { "Hikyaku.MaxMessages": "2" };
+  await server.run("CreateQueue", { QueueName: "previews", Attributes });
+  const send = () => server.run("SendMessage", { QueueUrl: "previews", MessageBody: "a.png" });
+  await send();
+  await open("queues/000000000000/previews");
+  await page.getByText("Options: at most 2 messages.").waitFor();
+  await page.locator(".figures").getByText("50 %").waitFor();
+  await send();
+  await page.getByRole("link", { name: "All queues" }).click();
+  await page.getByRole("row").getByText("100 % full").waitFor();
+});
+
 test("a standard queue that deduplicates or debounces is sent a deduplication id", async () => {
   const options = { DeduplicationSeconds: "60", DebounceSeconds: "5:60" };
   for (const [name, value] of Object.entries(options)) {

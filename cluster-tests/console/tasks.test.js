@@ -256,6 +256,7 @@ test("settings are edited in readable units, and keep concurrent changes", async
   const edits = [
     ["Visibility timeout", { Visibility: "1.1", Unit: "hours" }, "VisibilityTimeout", /^3960$/, "66 minutes"],
     ["Maximum message size", { Maximum: "0.25" }, "MaximumMessageSize", /^262144$/, "256 KiB"],
+    ["Size limit", { Size: "5", Unit: "GiB" }, "Hikyaku.MaxBytes", /^5368709120$/, "5 GiB"],
     ["Dead-letter queue", { Queue: "failed", Maximum: "3" }, "RedrivePolicy", /:failed".*:3}/, "failed, after 3 receives"],
     ["Retry backoff", { First: "1", Longest: "900" }, "Hikyaku.Backoff", /:1,.*:900}/, "1 second to 15 minutes"],
     ["Rate limit", { Deliveries: "9", Period: "1", Unit: "minutes" }, "Hikyaku.Rate", /^9\/60$/, "9 messages per minute"],

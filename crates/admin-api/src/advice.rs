@@ -9,6 +9,9 @@ use utoipa::ToSchema;
 /// The warning of a list in which an [`Assessment`] is not complete.
 pub const INCOMPLETE: &str = "a partition leader is unavailable, so advice may be missing";
 
+/// From this share of its limit, a queue is nearly full. The alert `HikyakuQueueFull` has the same threshold.
+const NEARLY_FULL_PERCENT: u64 = 80;
+
 /// A single late delete may be a client's retry.
 const LATE_DELETES_MIN: u64 = 2;
 
@@ -103,6 +106,8 @@ impl Advice {
     pub const DEAD_LETTERING: &str = "DeadLettering";
     /// The queue holds dead letters that have recently arrived.
     pub const NEW_DEAD_LETTERS: &str = "NewDeadLetters";
+    /// The queue has reached, or nearly reached, its limit on messages or bytes.
+    pub const FULL: &str = "QueueFull";
 
     /// For a stored policy that would be rejected as a new one, with the reason.
     #[must_use]
@@ -186,6 +191,20 @@ let setting = match deletes.is_queue_timeout { true => "VisibilityTimeout", fals
             "it holds {summary}: inspect the messages, fix the cause, and then redrive or delete them"
         );
         Some(Self::problem(queue, Self::NEW_DEAD_LETTERS, &summary, text))
+    }
+
+    /// For a queue that uses `percent` of its limit; `None` if it has enough room.
+    pub fn on_limit_use(queue: &str, percent: u64) -> Option<Self> {
+        let consequence = match percent {
+            ..NEARLY_FULL_PERCENT => return None,
+            NEARLY_FULL_PERCENT..100 => "will reject sends when it is full",
+            100.. => "rejects sends",
+        };
+        let text = format!(
+            "it uses {percent} % of its limit, and {consequence}: check its producers and consumers, or raise Hikyaku.MaxMessages or Hikyaku.MaxBytes"
+        );
+        let summary = format!("{percent} % full");
+        Some(Self::problem(queue, Self::FULL, &summary, text))
     }
 
     /// Advice that needs action. The console's header counts the queues that have any.

@@ -35,6 +35,8 @@ shapes! {
         /// Stored bytes of bodies and attributes.
         #[schema(required, nullable = false)]
         bytes: Option<u64>,
+        /// How much of `Hikyaku.MaxMessages` or `Hikyaku.MaxBytes` its fullest partition uses. Absent without a limit.
+        limit_used_percent: Option<u64>,
         /// The send rate, averaged over a few seconds.
         #[schema(required, nullable = false)]
         sent_per_second: Option<f64>,

@@ -48,6 +48,7 @@ const FIGURES = [
   ["Sent/s", (it) => rate(it.SentPerSecond)],
   ["Deleted/s", (it) => rate(it.DeletedPerSecond)],
   ["Stored", (it) => size(it.Bytes)],
+  ["Limit used", (numbers) => `${count(numbers.LimitUsedPercent ?? 0)} %`],
 ];
 
 /**
@@ -64,6 +65,7 @@ export function queueView({ tenant, queue, options }) {
 
   const figures = figureList(FIGURES);
   figures.setShown("Held", false);
+  figures.setShown("Limit used", false);
   const activity = activityPanel(
     { path: ["queues", tenant, queue], permission: "View", charts: QUEUE_CHARTS },
     options,
@@ -131,6 +133,7 @@ export function queueView({ tenant, queue, options }) {
     activity.element.hidden = !numbers;
     if (!numbers) return;
     figures.show(numbers);
+    figures.setShown("Limit used", typeof numbers.LimitUsedPercent === "number");
     messages?.setTotal(messagesIn(numbers));
     incomplete.hidden = answer.Complete;
     setText(pause, numbers.Paused ? "Resume" : "Pause");

@@ -65,6 +65,14 @@ export const SETTINGS = {
       title: "Maximum message size",
       hint: "Larger messages are rejected.",
     }),
+    setting("Hikyaku.MaxMessages", integer("message"), {
+      title: "Message limit",
+      hint: "The queue rejects sends while it holds this many messages.",
+    }),
+    setting("Hikyaku.MaxBytes", bytes, {
+      title: "Size limit",
+      hint: "The queue rejects a send that would take its messages beyond this size.",
+    }),
     setting("Hikyaku.MaximumBatchSize", integer("message"), {
       title: "Large batches",
       hint: "The most messages in a batch or a receive, instead of ten.",

@@ -57,7 +57,7 @@ const quantity = (units) => (bounds) => {
 };
 
 export const time = quantity({ seconds: 1, minutes: 60, hours: 3_600, days: 86_400 });
-export const bytes = quantity({ bytes: 1, KiB: 2 ** 10, MiB: 2 ** 20 });
+export const bytes = quantity({ bytes: 1, KiB: 2 ** 10, MiB: 2 ** 20, GiB: 2 ** 30, TiB: 2 ** 40 });
 
 /**
  * @param {string} noun what is counted

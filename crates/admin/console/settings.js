@@ -4,7 +4,7 @@ import { may } from "./access.js";
 import { run } from "./api.js";
 import { element } from "./dom.js";
 import { taskButton } from "./form.js";
-import { duration, moment } from "./format.js";
+import { counted, duration, moment, size } from "./format.js";
 import { readable } from "./json_text.js";
 import { editSetting, readAttributes, settingInWords } from "./setting_editor.js";
 import { SETTINGS } from "./setting_table.js";
@@ -34,6 +34,8 @@ const OPTIONS = {
     const [quiet, longest] = value.split(":");
     return `debouncing for ${duration(Number(quiet))} to ${duration(Number(longest))}`;
   },
+  "Hikyaku.MaxMessages": (value) => `at most ${counted(Number(value), "message")}`,
+  "Hikyaku.MaxBytes": (value) => `at most ${size(Number(value))}`,
   ...LIMITS,
 };
 

@@ -43,6 +43,9 @@ pub struct Queue {
     pub oldest_seconds: Option<f64>,
     /// Stored bytes of bodies and attributes.
     pub bytes: u64,
+    /// How much of `Hikyaku.MaxMessages` or `Hikyaku.MaxBytes` its fullest partition uses. Null without a limit.
+    #[serde(default)]
+    pub limit_used_percent: Option<u64>,
     /// The send rate, averaged over a few seconds.
     pub sent_per_second: f64,
     /// The delete rate, averaged over a few seconds.

@@ -25,6 +25,7 @@ fn a_bad_attribute_is_explained_alike_everywhere() {
     let cases = [
         ("MessageRetentionPeriod", "30d", "expected an integer from 60 to 1209600, or a duration from 1m to 14d"),
         ("MaximumMessageSize", "2MiB", "expected an integer from 1024 to 1048576"),
+        ("Hikyaku.MaxBytes", "0", "expected a size from 1 to 1125899906842624 bytes"),
         ("VisibilityTimout", "60", "unknown attribute; did you mean VisibilityTimeout?"),
         ("HistorySeconds", "60", "unknown attribute; did you mean Hikyaku.HistorySeconds?"),
         ("SqsManagedSseEnabled", "yes", "expected true or false"),

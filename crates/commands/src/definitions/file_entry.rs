@@ -63,6 +63,7 @@ impl Unit {
             ("Timeout", Self::Seconds),
             ("Period", Self::Seconds),
             ("Size", Self::Bytes),
+            ("Bytes", Self::Bytes),
         ];
         let mut suffixes = suffixes.into_iter();
         suffixes.find_map(|(suffix, unit)| attribute.ends_with(suffix).then_some(unit))

@@ -116,6 +116,9 @@ fn expected_form(key: &str, value_type: ValueType) -> Option<String> {
         (ValueType::Integer(lowest, highest), Some(Unit::Bytes) | None) => {
             format!("an integer from {lowest} to {highest}")
         }
+        (ValueType::Bytes(highest), _) => {
+            format!("a size from 1 to {highest} bytes, such as 512MiB")
+        }
         (ValueType::Boolean, _) => "true or false".to_owned(),
         (ValueType::OneOf(strings), _) => strings.join(" or "),
         _ => return None,

@@ -84,6 +84,8 @@ impl<'a> Observations<'a> {
     /// Applies every rule to one of the observed queues.
     pub(super) fn assess(&self, queue: &QueueRecord) -> Assessment {
         let mut advice = Vec::new();
+        let limit_used_percent = self.counts(queue).limit_used_percent;
+        advice.extend(Advice::on_limit_use(&queue.name, limit_used_percent));
         advice.extend(self.on_dead_lettering(queue));
         advice.extend(self.on_new_dead_letters(queue));
         advice.extend(self.on_late_deletes(queue));

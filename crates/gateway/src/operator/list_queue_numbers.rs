@@ -39,6 +39,7 @@ pub(super) async fn list(
         let found = numbers.queues.get(&record.descriptor.id);
         let found = found.copied().unwrap_or_default();
         let target = record.settings.redrive_target.as_ref();
+        let has_limit = record.options().length.is_any();
         QueueStats {
             name: record.name.clone(),
             fifo: record.is_fifo(),
@@ -48,6 +49,7 @@ pub(super) async fn list(
             delayed: found.counts.delayed,
             oldest_seconds: Some(found.oldest_ms as f64 / 1_000.0),
             bytes: Some(found.stored_bytes),
+            limit_used_percent: has_limit.then_some(found.counts.limit_used_percent),
             sent_per_second: Some(rounded(found.rates.sent)),
             deleted_per_second: Some(rounded(found.rates.deleted)),
             growing: Some(found.is_growing()),

@@ -1,8 +1,8 @@
 //! The partitions of a queue with flow control, and changes of options together with tags.
 
 use hikyaku_metadata::{
-    AttributeError, Attributes, ChangeOptions, ChangeOptionsError, Command, FormatLevel, Reply,
-    RestoreQueue, WidenSpread,
+    AttributeError, Attributes, ChangeOptions, ChangeOptionsError, Command, FormatLevel, KeptWidth,
+    Reply, RestoreQueue, WidenSpread,
 };
 use hikyaku_queue::{DeduplicationScope, ExtensionTag, QueueId, QueueOptions};
 
@@ -12,13 +12,15 @@ use crate::options::{at_level, option};
 
 const QUEUE: QueueId = QueueId(1);
 
-const OPTIONS: [(ExtensionTag, &str); 6] = [
+const OPTIONS: [(ExtensionTag, &str); 8] = [
     (QueueOptions::MAX_IN_FLIGHT, "1"),
     (QueueOptions::MAX_IN_FLIGHT_PER_GROUP, "1"),
     (QueueOptions::RATE, "1/1"),
     (QueueOptions::RATE_PER_GROUP, "1/1"),
     (QueueOptions::DEDUPLICATION, "60"),
     (QueueOptions::DEBOUNCE, "1:2"),
+    (QueueOptions::MAX_MESSAGES, "10"),
+    (QueueOptions::MAX_BYTES, "1000"),
 ];
 
 fn with_queue(name: &str, attributes: Attributes) -> Cluster {
@@ -144,6 +146,21 @@ fn a_fifo_queue_with_a_limit_of_its_own_takes_turns_or_is_created_on_one_partiti
         restored.record(QUEUE).options(),
         narrow.record(QUEUE).options()
     );
+}
+
+#[test]
+fn a_fifo_queue_keeps_its_width_while_it_has_a_length_limit() {
+    let by_group = Attributes {
+        deduplication_scope: Some(DeduplicationScope::MessageGroup),
+        ..option(QueueOptions::MAX_MESSAGES, "10")
+    };
+    let cluster = &mut with_queue("jobs.fifo", by_group);
+    let before = width(cluster);
+    let kept_width = |cluster: &Cluster| cluster.record(QUEUE).kept_width();
+    assert_eq!(kept_width(cluster), Some(KeptWidth::LengthLimit));
+    assert_eq!(widen(cluster), before);
+    cluster.set(1, QUEUE, option(QueueOptions::MAX_MESSAGES, ""));
+    assert_eq!(kept_width(cluster), None);
 }
 
 #[test]

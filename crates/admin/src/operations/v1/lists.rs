@@ -25,6 +25,7 @@ pub(crate) async fn queues(
         let found = found.copied().unwrap_or_default();
         let tenant = catalogue.tenant_or_default(record.tenant);
         let target = record.settings.redrive_target.as_ref();
+        let has_limit = record.options().length.is_any();
         v1::Queue {
             tenant: record.tenant.to_string(),
             tenant_name: tenant.map(|it| it.name.clone()),
@@ -40,6 +41,7 @@ pub(crate) async fn queues(
             delayed: found.counts.delayed,
             oldest_seconds: Some(found.oldest_ms as f64 / 1_000.0),
             bytes: found.stored_bytes,
+            limit_used_percent: has_limit.then_some(found.counts.limit_used_percent),
             sent_per_second: rounded(found.rates.sent),
             deleted_per_second: rounded(found.rates.deleted),
             growing: found.is_growing(),

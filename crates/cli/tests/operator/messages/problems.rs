@@ -58,6 +58,35 @@ fn dead_letters_are_a_problem_of_both_queues_until_they_are_redriven() {
 }
 
 #[test]
+fn a_queue_shows_the_use_of_its_limit_and_is_a_problem_when_nearly_full() {
+    let server = Fixture::with_queues(&["unlimited"]);
+    server.ok("queue create previews Hikyaku.MaxMessages=5 Hikyaku.MaxBytes=5GiB");
+    let send = || server.ok("send previews a.png");
+    for _ in 0..3 {
+        send();
+    }
+    let shown = server.wait_for("queue show previews", "60 % used").shown;
+    assert!(shown.contains("5368709120"), "{shown}");
+    assert_eq!(server.json("queue show previews")["LimitUsedPercent"], 60);
+    assert_eq!(server.ok("queue list --problems -o name"), "");
+
+    send();
+    for list in ["queue list", "queue list --all-tenants"] {
+        let listed = server.wait_for(&format!("{list} --problems {COLUMNS}"), "previews");
+        assert_eq!(listed.shown, "previews,80 % full\n");
+        let queues = server.json(list);
+        assert_eq!(queues[0]["LimitUsedPercent"], 80);
+        assert_eq!(queues[1].get("LimitUsedPercent"), None);
+    }
+
+    send();
+    server.fails("send previews a.png", "Hikyaku.MaxMessages");
+    server.ok("queue set previews Hikyaku.MaxMessages=");
+    server.wait_for("queue show previews", " 0 % used");
+    assert_eq!(server.ok("queue list --problems -o name"), "");
+}
+
+#[test]
 fn a_consumer_of_the_dead_letter_queue_does_not_hide_the_source() {
     let server = with_dead_letter_queue();
     dead_letter_one(&server);

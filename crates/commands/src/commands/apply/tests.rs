@@ -56,6 +56,8 @@ const ATTRIBUTES: &[(&str, &str)] = &[
     ("Hikyaku.Backoff", r#"{"maxSeconds": "9", "minSeconds": 1}"#),
     ("Hikyaku.HistorySeconds", "60"),
     ("Hikyaku.MaximumBatchSize", "1000"),
+    ("Hikyaku.MaxMessages", "1000"),
+    ("Hikyaku.MaxBytes", "05000000000"),
     ("Hikyaku.MaxInFlight", "50"),
     ("Hikyaku.MaxInFlightPerGroup", "5"),
     ("Hikyaku.Rate", "100/1"),

@@ -162,6 +162,9 @@ async fn show_one(args: &TenantArgs, queue: &str, groups: Option<u8>) -> anyhow:
         };
         table.row(["encrypted", shown]);
     }
+    if let Some(percent) = stats.limit_used_percent {
+        table.row(["limit", &*format!("{percent} % used")]);
+    }
     if stats.paused == Some(true) {
         table.row(["paused", "yes"]);
     }
@@ -212,6 +215,9 @@ async fn show_one(args: &TenantArgs, queue: &str, groups: Option<u8>) -> anyhow:
             "Paused": stats.paused,
             "PausedMessageGroups": stats.paused_message_groups,
         });
+        if let Some(percent) = stats.limit_used_percent {
+            all["LimitUsedPercent"] = json!(percent);
+        }
         if let Some(backup) = &stats.restoring_from {
             all["RestoringFrom"] = json!(backup);
         }

@@ -134,6 +134,7 @@ impl From<v1::Queue> for ListedQueue {
                 delayed: queue.delayed,
                 oldest_seconds: queue.oldest_seconds,
                 bytes: Some(queue.bytes),
+                limit_used_percent: queue.limit_used_percent,
                 sent_per_second: Some(queue.sent_per_second),
                 deleted_per_second: Some(queue.deleted_per_second),
                 growing: Some(queue.growing),
