@@ -19,6 +19,7 @@ pub mod node;
 mod order;
 mod partition_count;
 mod port;
+mod removed_replay;
 mod revocations;
 mod schedules;
 mod selection;

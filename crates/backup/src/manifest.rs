@@ -1,6 +1,6 @@
 //! The manifest of a backup: a JSON document whose name ends with its checksum.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use chrono::DateTime;
 use object_store::path::Path;
@@ -48,6 +48,9 @@ pub struct Manifest {
     /// The corrected starts of earlier backups, by id: a copy of the location lacks the evidence for them.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(crate) corrections: BTreeMap<String, u64>,
+    /// The subscriptions that still lacked messages of the archive after the removal of their replays.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub(crate) catching_up: BTreeSet<String>,
     /// What it holds.
     pub contents: Contents,
     pub(crate) catalogue: Vec<Object>,

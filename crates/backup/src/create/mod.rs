@@ -18,7 +18,9 @@ mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hikyaku_metadata::{QueueRole, RecordChange, Records, TenantId, Update, Wrapper};
+use hikyaku_metadata::{
+    QueueRole, RecordChange, Records, SubscriptionKey, TenantId, Update, Wrapper,
+};
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::{Destination, Partition, PartitionId, QueueId};
 use tokio::time::Instant;
@@ -357,6 +359,19 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         Ok(())
     }
 
+    /// A backup has no cursors of replays. The catalogue shows those that are ordered, but not those that outlast their order.
+    fn note_removed_replays(&mut self, state: &Partition) {
+        let subscriptions = &self.catalogue.records.subscriptions;
+        for (topic, id) in state.running_replays() {
+            if subscriptions
+                .get(&SubscriptionKey { topic, id })
+                .is_some_and(|record| record.replay().is_none())
+            {
+                self.manifest.catching_up.insert(id.to_string());
+            }
+        }
+    }
+
     async fn copy_queues(
         &mut self,
         partition: u32,
@@ -380,6 +395,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
                 .extend(listed.map(|number| (*to, *source, *number)));
         }
         self.copied_at.insert(state.id(), state.applied().index);
+        self.note_removed_replays(&state);
         let queues: Vec<_> = state.queues().filter(is_wanted).collect();
         let all = queues
             .iter()

@@ -173,6 +173,7 @@ async fn run(
     };
     let mut plan = Plan::new(&sides, &options.selection)?;
     plan.disables_schedules |= options.disables_schedules;
+    plan.note_removed_replays(&saved, &manifest.catching_up);
     plan.revive_rules(&sides, named_rules);
     plan.check_conflicts(options.skips_existing)?;
     let has_holds = target.format_level >= Feature::RestoreHolds.level().0;

@@ -389,6 +389,22 @@ impl Plan {
         }
     }
 
+    /// `catching_up` has the ids of the subscriptions that still got messages from the archive after the removal of their replay.
+    pub fn note_removed_replays(&mut self, saved: &Records, catching_up: &BTreeSet<String>) {
+        for record in &self.subscriptions {
+            if catching_up.contains(&record.key.id.to_string())
+                && let Some(topic) = saved.queues.get(&record.key.topic)
+            {
+                self.warnings.push(format!(
+                    "subscription {} of {} still lacked messages that were published during or after its removed replay; \
+                     replay the archive to get them",
+                    record.key.id,
+                    describe(topic)
+                ));
+            }
+        }
+    }
+
     pub fn note_later_policies(&mut self, changed: &BTreeSet<QueueId>) {
         let queues = self
             .queues

@@ -8,8 +8,8 @@ use hikyaku_metadata::{
     Attributes, Feature, QueueRecord, ReplaceReplay, SetAttributes, SetAttributesError,
 };
 use hikyaku_queue::{
-    HeldOutage, Name, Operation, PartitionId, QueueId, QueueOptions, ReplayOrder, ReplayState,
-    ReplayStep, Reply, STEP_MS_MAX, SubscriptionId,
+    HeldOutage, Name, Operation, PartitionId, QueueId, QueueOptions, ReplayOrder, ReplayProgress,
+    ReplayState, ReplayStep, Reply, STEP_MS_MAX, SubscriptionId,
 };
 
 use crate::Delivery;
@@ -177,12 +177,12 @@ impl Delivery {
         matches!(self.node.router().call(&request).await, Ok(it) if it.reply == Reply::Recorded)
     }
 
-    /// Reads the progress of a replay that the record orders from the leaders of its partitions.
-    pub async fn replay_status(
+    /// Reads the progress of all replays in each partition of a queue or topic. That includes a removed replay that still
+    /// copies the messages that it has withheld.
+    pub async fn read_replays(
         &self,
         source: &QueueRecord,
-        order: &ReplayOrder,
-    ) -> Result<ReplayStatus, CallError> {
+    ) -> Result<Vec<ReplayProgress>, CallError> {
         let read = |partition| async move {
             let request = self.node.request(source, partition, Operation::ReadReplays);
             match self.node.router().call(&request).await?.reply {
@@ -191,13 +191,22 @@ impl Delivery {
             }
         };
         let all = try_join_all(source.descriptor.visited().map(read)).await?;
+        Ok(all.into_iter().flatten().collect())
+    }
+
+    /// Reads the progress of a replay that the record orders from the leaders of its partitions.
+    pub async fn replay_status(
+        &self,
+        source: &QueueRecord,
+        order: &ReplayOrder,
+    ) -> Result<ReplayStatus, CallError> {
+        let all = self.read_replays(source).await?.into_iter();
         let mut status = ReplayStatus {
             state: ReplayState::Completed,
             copied: 0,
             remaining: 0,
             running_partitions: 0,
         };
-        let all = all.into_iter().flatten();
         for progress in all.filter(|it| (it.id, it.started_ms) == (order.id, order.started_ms)) {
             status.state = status.state.max(progress.state);
             status.copied += progress.copied.saturating_sub(progress.waiting);

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use hikyaku_metadata::{Feature, SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::ReplayState;
+use hikyaku_sns::archive::{ARCHIVE_POLICY, retention_seconds};
 use hikyaku_sns::error::{ErrorCode, SnsError};
+use hikyaku_sns::request::GivenAttributes;
 use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 
 use super::call::Call;
@@ -91,6 +93,42 @@ pub(super) fn warn_of_stop(call: &Call<'_>, reason: &str) {
         && call.delivery.log_limit.allows(call.tenant.id)
     {
         tracing::warn!(tenant = %call.tenant.id, topic = topic.own_name(), reason, "an unfinished replay does not deliver the messages that were published during it");
+    }
+}
+
+/// Fails if the new attributes delete an archive from which a subscription still gets messages after the removal of its
+/// replay. No `ReplayStatus` shows that state, so the caller cannot know that the deletion would lose messages.
+pub(super) async fn check_archive_deletion(
+    call: &Call<'_>,
+    given: &GivenAttributes,
+) -> Result<(), SnsError> {
+    let topic = call.topic()?;
+    let catalogue = call.node.catalogue();
+    let is_deletion = given
+        .get(ARCHIVE_POLICY)
+        .is_some_and(|policy| retention_seconds(policy) == Ok(None));
+    if !is_deletion
+        || topic.options().history_seconds.is_none()
+        || !catalogue.formats().supports(Feature::WithheldPublishes)
+    {
+        return Ok(());
+    }
+    let replays = call.delivery.read_replays(topic).await.map_err(of_call)?;
+    let catching_up = replays
+        .iter()
+        .filter(|progress| progress.state == ReplayState::Running)
+        .filter_map(|progress| catalogue.subscription(progress.id))
+        .find(|record| record.state == SubscriptionState::Confirmed && record.replay().is_none());
+    match catching_up {
+        None => Ok(()),
+        Some(record) => Err(SnsError::new(
+            ErrorCode::InvalidState,
+            format!(
+                "Invalid state: The subscription of {} still needs the archive for the messages that were published during its \
+                 removed replay. Try again later, or unsubscribe it.",
+                record.endpoint.as_str()
+            ),
+        )),
     }
 }
 

@@ -167,6 +167,7 @@ pub(crate) async fn set_attributes(
         check_restrictions(changes.get("Policy"), stored.get("Policy"))?;
         Ok(Some(changes))
     };
+    replays::check_archive_deletion(call, &given).await?;
     update(call, depends_on_record, change).await?;
     replays::warn_if_archive_is_deleted(call);
     warn_if_unprotected(call, &call.topic_arn(call.topic()?), &given);
