@@ -30,7 +30,9 @@ pub use crate::encryption::data_keys::DataKeys;
 pub use crate::jobs::{Job, JobLimits, Jobs, Step};
 pub use crate::limits::background::Background;
 use crate::node::Node;
-pub use crate::partition::{DELIVERED_MAX, SENT_AT_BYTES, Wakeups, copy_factor, stamp, unstamp};
+pub use crate::partition::{
+    DELIVERED_MAX, FullQueueMark, FullQueues, SENT_AT_BYTES, Wakeups, copy_factor, stamp, unstamp,
+};
 pub use crate::ports::SampleCollector;
 pub use crate::router::Request;
 pub use crate::router::queue_numbers::QueueSet;
@@ -89,6 +91,11 @@ impl Node {
     /// The signals of the partitions that this node leads.
     pub fn wakeups(&self) -> &Wakeups {
         &self.view().wakeups
+    }
+
+    /// Where the relays note the queues that are at their length limits.
+    pub fn full_queues(&self) -> &FullQueues {
+        &self.view().full_queues
     }
 
     /// Passes the requests of peers for time series to a collector. Only the first call has an effect.

@@ -256,16 +256,8 @@ impl Operation {
             Self::RunTimers | Self::Replay(_) | Self::ReadReplays => of_options,
             Self::Discard { .. } => Feature::DiscardBacklog.level(),
             Self::Turn(_) => Feature::ExactLimits.level(),
-            Self::Publish(publish) if publish.has_overflow() => Feature::FullSubscribers.level(),
-            Self::Emit(emit)
-                if emit
-                    .events
-                    .iter()
-                    .flat_map(|event| &event.guard)
-                    .any(|guard| guard.then.has_ending()) =>
-            {
-                Feature::TimerEndings.level()
-            }
+            Self::Publish(publish) => publish.required_level(),
+            Self::Emit(emit) => emit.required_level(),
             Self::PutTimers(puts)
                 if puts.timers.iter().any(|put| {
                     put.condition == TimerCondition::Vacant
@@ -274,8 +266,7 @@ impl Operation {
             {
                 Feature::TimerEndings.level()
             }
-            Self::Emit(emit) if emit.has_overflow() => Feature::FullSubscribers.level(),
-            Self::PutTimers(_) | Self::DeleteTimer { .. } | Self::ReadTimers(_) | Self::Emit(_) => {
+            Self::PutTimers(_) | Self::DeleteTimer { .. } | Self::ReadTimers(_) => {
                 Feature::Events.level()
             }
             Self::Restore(_) => Feature::Restore.level(),

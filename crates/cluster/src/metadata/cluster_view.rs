@@ -18,7 +18,7 @@ use crate::metadata::catalogue::Catalogue;
 use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::held_snapshots::HeldSnapshots;
 use crate::metadata::placement_changes::PlacementChanges;
-use crate::partition::{Expirations, Wakeups};
+use crate::partition::{Expirations, FullQueues, Wakeups};
 use crate::ports::{Clock, CollectorSlot, Entropy};
 use crate::queue_reports::QueueReports;
 use crate::router::Router;
@@ -60,6 +60,8 @@ pub struct ClusterView {
     pub queue_reports: QueueReports,
     /// Notified by the leaders of partitions.
     pub wakeups: Wakeups,
+    /// The queues at their length limits for which copies wait in the partitions that this node leads.
+    pub full_queues: FullQueues,
     /// The queues whose delivery turn this node is asked to pass.
     pub turn_requests: TurnRequests,
     /// Collects the samples of all processes.

@@ -50,7 +50,7 @@ use crate::metadata::control_plane::ControlPlane;
 use crate::metadata::dissemination::Dissemination;
 use crate::metadata::notifier::ChangeNotifier;
 use crate::metadata::placement_changes::PlacementChanges;
-use crate::partition::Wakeups;
+use crate::partition::{FullQueues, Wakeups};
 use crate::polls::WaitLists;
 use crate::ports::ApplyObserver;
 use crate::queue_reports::QueueReports;
@@ -150,6 +150,7 @@ impl Node {
             skipped_copies: Default::default(),
             queue_reports: QueueReports::default(),
             wakeups: Wakeups::new(settings.partitions),
+            full_queues: FullQueues::default(),
             turn_requests: TurnRequests::default(),
             collector: Default::default(),
             placement_changes: PlacementChanges::default(),

@@ -7,6 +7,7 @@ mod deleted_queues;
 mod descriptor_pauses;
 mod entry_time;
 mod forced;
+mod length_limits;
 mod memory;
 mod observations;
 mod proposing;

@@ -45,4 +45,11 @@ impl<'a> Quota<'a> {
             .admit_if(self.owner, size_bytes.into(), has_room)
             .is_ok()
     }
+
+    /// Takes back an admitted item that its queue has rejected, so that its retries do not delay the owner's other queues.
+    pub fn release(self, item: &Item, size_bytes: u32) {
+        if item.purpose != Purpose::Forward {
+            self.stored.release(self.owner, size_bytes.into());
+        }
+    }
 }

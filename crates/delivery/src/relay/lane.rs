@@ -105,8 +105,9 @@ impl Lane<'_> {
     pub async fn run(self, destination: Destination) {
         let (mut backoff, mut report_at) = (BACKOFF, Instant::now() + REPORT_AFTER);
         let mut is_first_attempt = true;
-        // A rejected item costs a log entry with its body, so a full queue gets little more than it has just taken.
+        // Rejected items are read and sent in vain, so a full queue gets little more than it has just taken.
         let mut items_max = DELIVERED_MAX;
+        let mut full_mark = None;
         loop {
             let mut batch = self.next_batch(destination);
             batch.truncate(items_max);
@@ -129,6 +130,10 @@ impl Lane<'_> {
                 Ok(()) => return,
                 Err(stall @ Stall::QueueFull { inserted, .. }) => {
                     items_max = (inserted as usize).max(1);
+                    full_mark.get_or_insert_with(|| {
+                        let full_queues = self.node.full_queues();
+                        full_queues.mark(self.source.partition(), destination)
+                    });
                     if inserted > 0 {
                         backoff = BACKOFF;
                     }
@@ -277,6 +282,13 @@ impl Lane<'_> {
         batch.truncate(admitted);
         rendered.truncate(admitted);
         self.exempt_from_length_limit(&queue, to, &mut rendered);
+        let charges: Vec<(Item, u32)> = match quota {
+            Some(_) if queue.options().length.is_any() => rendered
+                .iter()
+                .map(|rendered| (rendered.item, rendered.message.size_bytes))
+                .collect(),
+            Some(_) | None => Vec::new(),
+        };
         let delivered = if let Some(generation) = queue.descriptor.generation() {
             // Boxed, because it would enlarge the future of every lane.
             Box::pin(self.deliver_split(&queue, &generation, to, rendered)).await
@@ -291,6 +303,13 @@ impl Lane<'_> {
             }
             Err(_) => 0,
         };
+        if let Some(quota) = quota
+            && matches!(delivered, Err(Stall::QueueFull { .. }))
+        {
+            for (item, size_bytes) in charges.iter().skip(taken) {
+                quota.release(item, *size_bytes);
+            }
+        }
         if taken > 0 {
             self.note_taken(to, &batch[..taken]);
         }

@@ -22,7 +22,7 @@ const STEPS_PER_SECOND: u32 = 10;
 const SHARE_INTERVAL: Duration = Duration::from_secs(1);
 const SHARE_LIMIT: Duration = Duration::from_millis(100);
 
-/// How long a replay waits for the relay before it tries a step anyway, and so finds itself stalled.
+/// How long a replay waits for the relay before it counts as stalled.
 const RELAY_WAIT_MAX: Duration = Duration::from_millis(500);
 
 /// Runs until the replay has ended, or another node leads its partition.
@@ -121,6 +121,9 @@ impl ReplayJob {
         if parties.has_suspended(node) {
             return held("a tenant of the replay is suspended");
         }
+        if self.is_backlog_full() {
+            return Some(Step::Stalled(None));
+        }
         let page = delivery.read_history(replay, page_max).await?;
         if page.messages.is_empty() && !page.step.is_last {
             return held("a message or its encryption key cannot be read");
@@ -144,17 +147,29 @@ impl ReplayJob {
         Some(Step::Progress(Duration::ZERO, None))
     }
 
-    /// Waits while the next step would be rejected, because too many earlier copies are still in outboxes.
+    /// Whether the next step would be rejected, because too many earlier copies are still in outboxes.
+    fn is_backlog_full(&self) -> bool {
+        let RunningReplay {
+            partition,
+            source,
+            id,
+        } = self.replay;
+        self.delivery
+            .node
+            .router()
+            .partition(partition)
+            .is_some_and(|handle| {
+                let group = handle.group();
+                group.with_machine(|machine| machine.0.is_replay_backlog_full(source, id))
+            })
+    }
+
     async fn wait_for_relay(&self) {
-        let replay = self.replay;
-        let Some(handle) = self.delivery.node.router().partition(replay.partition) else {
+        let Some(handle) = self.delivery.node.router().partition(self.replay.partition) else {
             return;
         };
-        let group = handle.group();
-        let mut applied = group.watch_applied();
-        while group
-            .with_machine(|machine| machine.0.is_replay_backlog_full(replay.source, replay.id))
-        {
+        let mut applied = handle.group().watch_applied();
+        while self.is_backlog_full() {
             if applied.changed().await.is_err() {
                 return;
             }

@@ -217,7 +217,15 @@ fn flow_control_and_option_tags_need_level_13() {
     cluster.create(0, "jobs");
     let error = AttributeError::RequiresLevel(FormatLevel(13));
     for (tag, value) in OPTIONS {
-        assert_rejected(cluster, option(tag, value), error);
+        let level = match tag {
+            QueueOptions::MAX_MESSAGES | QueueOptions::MAX_BYTES => FormatLevel(27),
+            _ => FormatLevel(13),
+        };
+        assert_rejected(
+            cluster,
+            option(tag, value),
+            AttributeError::RequiresLevel(level),
+        );
     }
     let command = change(cluster.record(QUEUE).revision, spread(2));
     assert_eq!(

@@ -6,6 +6,7 @@ use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::Coded;
 
 use crate::coded::{fields, variants};
+use crate::format::{Feature, FormatLevel};
 use crate::ids::{PartitionId, QueueId, SubscriptionId};
 use crate::outbox::forwarded::Past;
 use crate::send_message::SendMessage;
@@ -57,6 +58,22 @@ pub struct Overflow {
     pub is_memory_short: bool,
     /// Whether the owner of the dead-letter queue has no room for new copies. It still takes a deleted queue's backlog.
     pub is_dead_letter_queue_full: bool,
+    /// Whether the queue is at its length limit, and as much again waits for it. The backlog then counts as full.
+    /// It requires [`Feature::LengthLimits`](crate::Feature).
+    pub is_at_length_limit: bool,
+}
+
+impl Overflow {
+    /// The lowest level at which a partition may apply a route with it.
+    pub(crate) fn required_level(self) -> FormatLevel {
+        if self.is_at_length_limit {
+            Feature::LengthLimits.level()
+        } else if self != Self::default() {
+            Feature::FullSubscribers.level()
+        } else {
+            FormatLevel::FIRST
+        }
+    }
 }
 
 /// A queue that gets published messages.
@@ -178,12 +195,14 @@ pub struct Report {
 }
 
 impl Publish {
-    pub(crate) fn has_overflow(&self) -> bool {
-        let mut routes = self
+    /// The lowest level at which a partition may apply it.
+    pub(crate) fn required_level(&self) -> FormatLevel {
+        let routes = self
             .subscribers
             .iter()
             .flat_map(|subscriber| &subscriber.routes);
-        routes.any(|route| route.overflow != Overflow::default())
+        let levels = routes.map(|route| route.overflow.required_level());
+        levels.fold(Feature::Topics.level(), FormatLevel::max)
     }
 }
 
@@ -216,17 +235,19 @@ impl Coded for Overflow {
             writer.byte(
                 1 + u8::from(self.may_skip)
                     + 2 * u8::from(self.is_memory_short)
-                    + 4 * u8::from(self.is_dead_letter_queue_full),
+                    + 4 * u8::from(self.is_dead_letter_queue_full)
+                    + 8 * u8::from(self.is_at_length_limit),
             );
         }
     }
 
     fn read(reader: &mut Reader<'_>, _: &'static str) -> Result<Self, DecodeError> {
-        let bits = (1..=7).find(|bits| reader.skips(1 + bits)).unwrap_or(0);
+        let bits = (1..=15).find(|bits| reader.skips(1 + bits)).unwrap_or(0);
         Ok(Self {
             may_skip: bits & 1 != 0,
             is_memory_short: bits & 2 != 0,
             is_dead_letter_queue_full: bits & 4 != 0,
+            is_at_length_limit: bits & 8 != 0,
         })
     }
 }

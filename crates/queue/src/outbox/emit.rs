@@ -4,6 +4,7 @@ use super::commands::Overflow;
 
 use super::commands::{Failure, Target};
 use crate::coded::{fields, variants};
+use crate::format::{Feature, FormatLevel};
 use crate::ids::SubscriptionId;
 use crate::timer::TickGuard;
 
@@ -65,9 +66,16 @@ pub enum EmitError {
 }
 
 impl Emit {
-    pub(crate) fn has_overflow(&self) -> bool {
-        let mut routes = self.events.iter().flat_map(|event| &event.routes);
-        routes.any(|route| route.overflow != Overflow::default())
+    /// The lowest level at which a partition may apply it.
+    pub(crate) fn required_level(&self) -> FormatLevel {
+        let routes = self.events.iter().flat_map(|event| &event.routes);
+        let mut guards = self.events.iter().flat_map(|event| &event.guard);
+        let feature = match guards.any(|guard| guard.then.has_ending()) {
+            true => Feature::TimerEndings,
+            false => Feature::Events,
+        };
+        let levels = routes.map(|route| route.overflow.required_level());
+        levels.fold(feature.level(), FormatLevel::max)
     }
 
     /// How many bodies travel with it.

@@ -41,14 +41,17 @@ impl Flows {
     }
 
     /// The flows of one outbox.
-    pub fn of_outbox(&self, destination: Destination) -> impl Iterator<Item = Flow> {
+    pub fn of_outbox(&self, destination: Destination) -> impl Iterator<Item = (Flow, Backlog)> {
         let first = Flow {
             destination,
             source: QueueId(0),
             subscription: SubscriptionId([0; 16]),
         };
-        let flows = self.0.range(first..).map(|(flow, _)| *flow);
-        flows.take_while(move |flow| flow.destination == destination)
+        let flows = self
+            .0
+            .range(first..)
+            .map(|(flow, backlog)| (*flow, *backlog));
+        flows.take_while(move |(flow, _)| flow.destination == destination)
     }
 
     /// What waits for all partitions of a queue from one subscription. It visits no other subscription's flows.

@@ -201,9 +201,10 @@ impl Outboxes {
         self.flows.iter()
     }
 
-    /// The flows that have items in one outbox.
-    pub fn flows_to(&self, destination: Destination) -> impl Iterator<Item = Flow> {
-        self.flows.of_outbox(destination)
+    /// The flows that have items in one outbox, each with the number of its items.
+    pub fn flows_to(&self, destination: Destination) -> impl Iterator<Item = (Flow, u64)> {
+        let flows = self.flows.of_outbox(destination);
+        flows.map(|(flow, backlog)| (flow, backlog.messages))
     }
 
     /// Estimated memory, in bytes.

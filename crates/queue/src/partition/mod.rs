@@ -15,6 +15,7 @@ mod checkpoint;
 mod chosen;
 mod clock_steps;
 mod dead_letters;
+mod deliveries;
 mod emit;
 mod forced;
 mod handover;

@@ -36,6 +36,14 @@ impl Partition {
             .collect()
     }
 
+    /// Whether a subscription gets new messages through a replay that is running, instead of its backlog.
+    pub fn has_running_replay(&self, topic: QueueId, id: SubscriptionId) -> bool {
+        let replay = self
+            .option_state(topic)
+            .and_then(|state| state.replays.get(&id));
+        replay.is_some_and(|replay| replay.is_running())
+    }
+
     /// Whether any replay needs more steps.
     pub fn is_replaying(&self) -> bool {
         !self.agenda.replaying.is_empty()

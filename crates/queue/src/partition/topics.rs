@@ -1,4 +1,4 @@
-//! Applies the commands of topics: publishes at the source partition, deliveries at the destination.
+//! Applies the commands of topics: publishes, and the upkeep of their outboxes.
 //!
 //! The slice of a topic never has messages. It holds the topic's descriptor and, if it is FIFO, its deduplication ids and
 //! its archive.
@@ -7,14 +7,13 @@ use std::collections::BTreeSet;
 
 use crate::outbox::backlog_limit::BacklogLimit;
 
-use super::{Partition, effects, without_effect};
+use super::{Partition, without_effect};
 use crate::command::{Command, Operation};
 use crate::descriptor::QueueKind;
 use crate::format::Feature;
 use crate::ids::{PackedName, QueueId};
-use crate::length_limit::LengthLimit;
-use crate::operation::{accept, deduplicate_standard};
-use crate::outbox::commands::{Deliver, Destination, Publish};
+use crate::operation::accept;
+use crate::outbox::commands::{Destination, Publish};
 use crate::outbox::{Accepted, Item, Outboxes};
 use crate::replay::ReplayItem;
 use crate::reply::{Outcome, Reply};
@@ -154,116 +153,6 @@ impl Partition {
             self.outboxes.forget_ended(topic, publish);
         }
         Reply::Sent(results)
-    }
-
-    /// The high-water mark makes a retry harmless, so the reply is not kept.
-    fn deliver(&mut self, command: &Command, deliver: &Deliver, first_ordinal: u32) -> Outcome {
-        let queue = command.queue;
-        let (partition, index, now) = (self.id, self.applied.index, self.applied.now);
-        let slice = self
-            .slice(queue)
-            .expect("a queue with a descriptor has a slice");
-        if self.newer_generation(command).is_some() {
-            return without_effect(Reply::Outdated);
-        }
-        // With a split batch, the listed items take the place of the high-water mark.
-        let split = deliver.split.map(|split| {
-            let outbox = Destination {
-                queue,
-                partition: split.address,
-            };
-            (
-                outbox,
-                split.floor,
-                self.split_marks(outbox, deliver.source),
-            )
-        });
-        let mut mark = match split {
-            Some(_) => 0,
-            None => self.outboxes.mark(queue, deliver.source),
-        };
-        let is_listed = |number: u64| {
-            split
-                .as_ref()
-                .is_some_and(|(.., marks)| marks.contains(number))
-        };
-        if deliver
-            .messages
-            .iter()
-            .all(|(number, _)| *number <= mark || is_listed(*number))
-        {
-            return without_effect(Reply::Delivered { inserted: 0 });
-        }
-        // Behind lost entries, the missing batch may be lost, or may be repeated later. The queue then takes this batch
-        // and keeps its mark, so that it drops neither batch.
-        let has_gap = deliver.after.is_some_and(|after| after > mark);
-        if has_gap && self.after_loss.is_none() {
-            return without_effect(Reply::Outdated);
-        }
-        if !slice.descriptor.accepts_transfers(partition) {
-            return without_effect(Reply::TakesNoSends);
-        }
-        let mut new = deliver.messages.iter().filter(|(number, _)| *number > mark);
-        let is_full = deliver
-            .capacity
-            .is_some_and(|capacity| slice.len() >= u64::from(capacity))
-            || new.any(|(_, message)| slice.rejects_group_of(message));
-        // Behind lost entries, the queue may be fuller than it was when it accepted this batch.
-        if is_full && self.after_loss.is_none() {
-            return without_effect(Reply::AtCapacity);
-        }
-        let share = match self.after_loss {
-            Some(_) => LengthLimit::NONE,
-            None => slice.length_share(partition),
-        };
-        let deadline_before = slice.next_deadline(now);
-        let (moment, level) = (self.moment(), self.format_level());
-        let offset_ms = self.day_offset_ms(now);
-        let log = |at_ms: u64| at_ms.saturating_add_signed(offset_ms.saturating_neg());
-        let slice = self.use_slice(queue);
-        let is_fifo = slice.descriptor.kind != QueueKind::Standard;
-        let deduplicates = !is_fifo && level.supports(Feature::ExactLimits);
-        let mut inserted = 0;
-        let mut waiting = None;
-        for (ordinal, (number, message)) in (first_ordinal..).zip(&deliver.messages) {
-            if *number <= mark || is_listed(*number) {
-                continue;
-            }
-            if let Some(bound) = slice.bound_against_copy(share, message, now) {
-                waiting = Some((bound, *number));
-                break;
-            }
-            let name = PackedName::new(index, ordinal);
-            if let Some(past) = deliver.pasts.get(number).filter(|_| is_fifo) {
-                if past.purge_epoch >= slice.descriptor.purge_epoch {
-                    slice.accept_forwarded(name, (message, past), moment, log);
-                }
-            } else if !deduplicates || deduplicate_standard(slice, name, message, now).is_none() {
-                slice.send(name, message, moment, level);
-            }
-            mark = *number;
-            inserted += 1;
-        }
-        let effects = effects(queue, slice, deadline_before, now);
-        self.reindex(queue);
-        if let Some((outbox, floor, mut marks)) = split {
-            let numbers = deliver.messages.iter().map(|(number, _)| *number);
-            let is_taken = |number: &u64| waiting.is_none_or(|(_, first)| *number < first);
-            let numbers = Vec::from_iter(numbers.take_while(is_taken));
-            marks.add(floor, &numbers);
-            self.outboxes.set_split_marks(outbox, deliver.source, marks);
-        } else if !has_gap && inserted > 0 {
-            self.outboxes.set_mark(queue, deliver.source, mark);
-        }
-        let reply = match waiting {
-            None => Reply::Delivered { inserted },
-            Some((bound, first_waiting)) => Reply::QueueFull {
-                bound,
-                first_waiting,
-                inserted,
-            },
-        };
-        Outcome { reply, effects }
     }
 
     /// Lets the replays of subscriptions that a publish was not matched against read its messages from the archive, where

@@ -61,3 +61,28 @@ fn a_receiver_without_memory_is_full_with_a_short_backlog() {
         Reply::Sent(_)
     ));
 }
+
+#[test]
+fn a_queue_at_its_length_limit_is_full_from_its_level_on() {
+    let at_limit = Overflow {
+        is_at_length_limit: true,
+        ..Overflow::default()
+    };
+    let mut source = hosting(TOPIC, QueueKind::Standard);
+    source.set_level_and_day(0, Feature::FullSubscribers.level(), 0);
+    assert_eq!(publish_with(&mut source, at_limit, u32::MAX), Reply::Late);
+    source.set_level_and_day(0, Feature::LengthLimits.level(), 0);
+    publish_with(&mut source, Overflow::default(), u32::MAX);
+
+    assert_eq!(
+        publish_with(&mut source, at_limit, u32::MAX),
+        Reply::BacklogFull(SUBSCRIPTION)
+    );
+    let skip = Overflow {
+        may_skip: true,
+        ..at_limit
+    };
+    publish_with(&mut source, skip, u32::MAX);
+    let status = status(&source);
+    assert_eq!((status.waiting, status.counts.skipped), (1, 1));
+}

@@ -287,7 +287,7 @@ fn the_encodings_are_pinned() {
         "0100000000000000000000000000000102a0ec96ffbc31ac020201016d00000000000000000000000000000001020100020001016701016d"
     );
     assert_eq!(Command::decode(&send.encode()).unwrap(), send);
-    for (reply, expected) in [(rejected, "0101010602"), (waits_from(7, 2), "2e010702")] {
+    for (reply, expected) in [(rejected, "0101010602"), (waits_from(7, 2), "012e010702")] {
         assert_eq!(hex(&reply.encode()), expected);
         assert_eq!(Reply::decode(&reply.encode()).unwrap(), reply);
     }

@@ -69,6 +69,7 @@ impl LeaderTask {
             return call.refuse(DISK_BUSY);
         }
         self.mark_short_receivers(&mut call.command.operation);
+        self.mark_full_queues(&mut call);
         match call.command.operation {
             Operation::ReadStatistics { after } => {
                 let topic = call.command.queue;
@@ -106,7 +107,8 @@ impl LeaderTask {
                 self.wait_for_descriptor(call, queue);
             }
             _ if call.forced => self.enqueue(call),
-            Operation::Send { .. } | Operation::Deliver(_) => self.admit_send(call),
+            Operation::Send { .. } => self.admit_send(call),
+            Operation::Deliver(_) => self.admit_delivery(call),
             Operation::Receive { .. } if call.is_probe() => self.admit_probe(call),
             Operation::Receive { .. } => self.admit_receive(call),
             // The receive has handed nothing out, so nothing has to return.
@@ -215,6 +217,16 @@ impl LeaderTask {
         match replays {
             Some(replays) => call.answer(Reply::Replays(replays), self.now_ms()),
             None => self.enqueue(call),
+        }
+    }
+
+    fn admit_delivery(&mut self, call: Call) {
+        let rejection = self
+            .group
+            .with_machine(|machine| machine.0.reject_for_lack_of_room(&call.command));
+        match rejection {
+            Some(reply) => call.answer(reply, self.now_ms()),
+            None => self.admit_send(call),
         }
     }
 

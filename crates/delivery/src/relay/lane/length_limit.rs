@@ -3,6 +3,8 @@
 //! Items that wait fill the backlog of their subscription, and a full backlog stops a source that skips no subscriber.
 //! The owner of a queue chooses its limit, and must not be able to stop another tenant's source with that choice.
 
+use std::collections::BTreeSet;
+
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{Destination, Flow, Purpose};
 
@@ -13,7 +15,7 @@ use crate::topics::records::skips_full_subscribers;
 impl Lane<'_> {
     /// Marks the messages of a batch that the queue takes even beyond its limit.
     ///
-    /// An outbox keeps its order. If one of its flows must not wait, then no item before that flow may wait either.
+    /// An outbox keeps its order. If an item must not wait, then no earlier item may wait either.
     pub(super) fn exempt_from_length_limit(
         self,
         queue: &QueueRecord,
@@ -23,14 +25,44 @@ impl Lane<'_> {
         if !queue.options().length.is_any() {
             return;
         }
-        let flows: Vec<Flow> = self
-            .source
-            .with_outboxes(|outboxes| outboxes.flows_to(to).collect());
-        let exempts_all = flows.iter().any(|flow| self.must_not_wait(flow, queue));
+        let Some(last) = batch.last().map(|rendered| rendered.item.number) else {
+            return;
+        };
+        let exempt_through = self.last_exempt(queue, to, last);
         for rendered in batch {
-            rendered.message.options.ignores_length_limit =
-                exempts_all || rendered.item.purpose == Purpose::DeadLetter;
+            rendered.message.options.ignores_length_limit = rendered.item.number <= exempt_through
+                || rendered.item.purpose == Purpose::DeadLetter;
         }
+    }
+
+    /// The number of the last item that must not wait, or 0. It reads the outbox only up to `through`, and returns
+    /// `through` if such an item follows.
+    fn last_exempt(self, queue: &QueueRecord, to: Destination, through: u64) -> u64 {
+        let mut exempt: BTreeSet<Flow> = self
+            .source
+            .with_outboxes(|outboxes| outboxes.flows_to(to).map(|(flow, _)| flow).collect());
+        exempt.retain(|flow| self.must_not_wait(flow, queue));
+        if exempt.is_empty() {
+            return 0;
+        }
+        self.source.with_outboxes(|outboxes| {
+            let flows = outboxes.flows_to(to);
+            let mut remaining: u64 = flows
+                .filter(|(flow, _)| exempt.contains(flow))
+                .map(|(_, items)| items)
+                .sum();
+            let mut last = 0;
+            for item in outboxes
+                .items_after(to, 0)
+                .take_while(|item| item.number <= through)
+            {
+                if exempt.contains(&item.flow(to)) {
+                    remaining -= 1;
+                    last = item.number;
+                }
+            }
+            if remaining > 0 { through } else { last }
+        })
     }
 
     fn must_not_wait(self, flow: &Flow, queue: &QueueRecord) -> bool {

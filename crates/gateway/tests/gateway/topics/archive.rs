@@ -266,6 +266,56 @@ async fn messages_that_a_replay_has_withheld_arrive_after_it_is_removed_or_repla
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_archive_cannot_be_deleted_while_a_removed_replay_needs_it() {
+    let archive = Archive::start().await;
+    let fixture = &archive.fixture;
+    let start = archive.pause().await;
+    archive.publish(0..1).await;
+    let subscription = archive.subscribe().await;
+    // Keeps the replay from taking steps.
+    fixture.set_state(BOB, TenantState::Suspended).await;
+    let set_policy = async |policy: Value| {
+        let members =
+            json!({ "Arn": subscription, "Attributes": { "ReplayPolicy": policy.to_string() } });
+        fixture.operate(BOB, "UpdateSubscription", members).await;
+    };
+    set_policy(json!({ "PointType": "Timestamp", "StartingPoint": start })).await;
+    archive.publish(1..2).await;
+    set_policy(json!({})).await;
+    let deletion = json!({ "TopicArn": archive.topic, "AttributeName": "ArchivePolicy", "AttributeValue": "{}" });
+
+    let rejected = fixture
+        .try_sns(ALICE, "SetTopicAttributes", deletion.clone())
+        .await;
+    assert_eq!(rejected.unwrap_err().0, "InvalidState");
+
+    fixture.set_state(BOB, TenantState::Active).await;
+    assert_eq!(archive.arrived().await, "1");
+    fixture.sns(ALICE, "SetTopicAttributes", deletion).await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_replay_that_waits_for_a_full_queue_causes_no_log_entries() {
+    let archive = Archive::start().await;
+    let fixture = &archive.fixture;
+    let start = archive.pause().await;
+    // More than a replay puts into its outboxes at once.
+    archive.publish(0..10_100).await;
+    let limit = json!({ "QueueUrl": QUEUE, "Attributes": { "Hikyaku.MaxMessages": "1" } });
+    fixture.operate(BOB, "SetQueueAttributes", limit).await;
+    let skip = json!({ "TopicArn": archive.topic, "AttributeName": "Hikyaku.OnFullSubscriber", "AttributeValue": "Skip" });
+    fixture.sns(ALICE, "SetTopicAttributes", skip).await;
+    let subscription = archive.subscribe().await;
+    archive
+        .replay(&subscription, json!({ "StartingPoint": start }))
+        .await;
+    sleep(Duration::from_secs(10)).await;
+
+    assert!(fixture.log_entries_during(Duration::from_secs(15)).await < 10);
+    assert_eq!(archive.status(&subscription).await, "In progress");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn of_two_replays_that_start_at_once_one_is_rejected() {
     let archive = Archive::start().await;
     let fixture = &archive.fixture;

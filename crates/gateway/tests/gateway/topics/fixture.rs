@@ -1,5 +1,7 @@
 //! A finalized server with the tenants Alice and Bob, and their requests to SNS.
 
+use std::time::Duration;
+
 use hikyaku_cluster::StorageCharge;
 use hikyaku_gateway::GatewayConfig;
 use hikyaku_metadata::{
@@ -171,6 +173,23 @@ impl Fixture {
         let mut bodies: Vec<String> = bodies(&messages).into_iter().map(Into::into).collect();
         bodies.sort();
         bodies
+    }
+
+    /// Waits, and returns the number of entries that all partitions have applied meanwhile.
+    pub async fn log_entries_during(&self, period: Duration) -> u64 {
+        let applied = || -> u64 {
+            let partitions = self.0.node.partitions().into_iter();
+            partitions
+                .map(|handle| {
+                    handle
+                        .group()
+                        .with_machine(|machine| machine.0.applied().index)
+                })
+                .sum()
+        };
+        let before = applied();
+        tokio::time::sleep(period).await;
+        applied() - before
     }
 
     pub async fn set_limit(&self, owner: Signer, limit: Limit, value: Option<u64>) {

@@ -87,7 +87,8 @@ async fn copies_wait_for_room_and_the_subscription_names_the_limit() {
     let (fixture, topic) = start(ALICE, 100).await;
     let acknowledged = publish_all(&fixture, &topic).await;
 
-    assert_eq!(acknowledged.len(), PUBLISHES);
+    // As much as the limit waits in each partition of the topic.
+    assert!((4..=6).contains(&acknowledged.len()), "{acknowledged:?}");
     assert_eq!(length(&fixture, ALICE, "jobs").await, 2);
     let described = fixture.operate(ALICE, "DescribeTopic", json!({ "Name": "t" }));
     let subscription = described.await["Subscriptions"][0].to_string();
@@ -97,12 +98,49 @@ async fn copies_wait_for_room_and_the_subscription_names_the_limit() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_full_queue_stops_the_topic_of_its_own_tenant_and_loses_nothing() {
-    let (fixture, topic) = start(ALICE, BACKLOG_MESSAGES).await;
-    let acknowledged = publish_all(&fixture, &topic).await;
+async fn a_runaway_publisher_does_not_use_up_the_storage_of_the_other_queues() {
+    let (fixture, topic) = start(ALICE, 1_000).await;
+    let limit = json!({ "Hikyaku.MaxMessages": "", "Hikyaku.MaxBytes": "10000" });
+    set(&fixture, ALICE, "jobs", limit).await;
+    fixture
+        .set_limit(ALICE, Limit::StoredBytes, Some(100_000))
+        .await;
+    fixture
+        .operate(ALICE, "CreateQueue", json!({ "QueueName": "other" }))
+        .await;
+    let body = "x".repeat(3_000);
 
-    assert!(acknowledged.len() < PUBLISHES, "{acknowledged:?}");
-    assert_eq!(consume_all(&fixture, ALICE).await, acknowledged);
+    for _ in 0..100 {
+        if let Err((code, _)) = fixture.publish(ALICE, &topic, &body).await {
+            assert_eq!(code, "Throttled");
+        }
+        sleep(Duration::from_millis(50)).await;
+    }
+
+    let members = json!({ "QueueUrl": "other", "MessageBody": body });
+    act(&mut fixture.0.client().await, ALICE, "SendMessage", members).await;
+    set(&fixture, ALICE, "jobs", json!({ "Hikyaku.MaxBytes": "" })).await;
+    fixture.publish(ALICE, &topic, "again").await.unwrap();
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn copies_that_wait_cause_no_log_entries_and_enter_when_the_messages_expire() {
+    let (fixture, topic) = start(ALICE, 100).await;
+    set(
+        &fixture,
+        ALICE,
+        "jobs",
+        json!({ "MessageRetentionPeriod": "120" }),
+    )
+    .await;
+    for body in ["a", "b", "waits"] {
+        fixture.publish(ALICE, &topic, body).await.unwrap();
+        sleep(SETTLED).await;
+    }
+
+    assert!(fixture.log_entries_during(Duration::from_secs(20)).await < 10);
+    sleep(Duration::from_secs(110)).await;
+    assert_eq!(fixture.drain(ALICE, "jobs").await, ["waits"]);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -131,15 +169,26 @@ async fn waiting_copies_of_its_own_topics_cannot_stop_the_topic_of_another_tenan
     )
     .await;
     // Enough topics that each partition has an outbox with a waiting copy.
+    let mut own_topics = Vec::new();
     for name in (0..12).map(|number| format!("own-{number}")) {
         let own = fixture.topic(BOB, &name).await;
         let queue = arn_of(BOB, "jobs");
         fixture.subscribe(BOB, &own, &queue).await;
         fixture.publish(BOB, &own, "own").await.unwrap();
+        own_topics.push(own);
     }
     assert_eq!(length(&fixture, BOB, "jobs").await, 2);
 
     assert_eq!(publish_all(&fixture, &topic).await.len(), PUBLISHES);
+
+    // Copies behind the other tenant's copy wait again, although the outbox still has that copy until the next trim.
+    let before = length(&fixture, BOB, "jobs").await;
+    fixture.publish(ALICE, &topic, "foreign").await.unwrap();
+    for own in &own_topics {
+        fixture.publish(BOB, own, "later").await.unwrap();
+    }
+    sleep(SETTLED).await;
+    assert_eq!(length(&fixture, BOB, "jobs").await, before + 1);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

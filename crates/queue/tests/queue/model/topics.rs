@@ -32,6 +32,15 @@ impl Model {
         if !is_current || !topic.descriptor.spread.contains(&topic.partition) {
             return Reply::Outdated;
         }
+        let full = publish.subscribers.iter().find(|subscriber| {
+            subscriber.routes.iter().any(|route| {
+                let overflow = route.overflow;
+                overflow.is_at_length_limit && !overflow.may_skip && route.dead_letter.is_none()
+            })
+        });
+        if let Some(subscriber) = full {
+            return Reply::BacklogFull(subscriber.id);
+        }
         let last = topic.last_kept_until(u64::MAX);
         let named = (first.ordinal..).zip(&publish.messages);
         let sent = named.map(|(ordinal, message)| {
