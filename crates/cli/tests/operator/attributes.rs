@@ -37,7 +37,7 @@ fn a_bad_attribute_is_explained_alike_everywhere() {
         let reason = format!("{key}: {cause}");
         server.fails(&format!("queue create new {key}={value}"), &reason);
         server.fails(&format!("queue set jobs {key}={value}"), &reason);
-        let (_file, line) = apply(&format!("[jobs]\n{key} = \"{value}\""));
+        let (_file, line) = apply(&format!("[jobs]\n\"{key}\" = \"{value}\""));
         server.fails(&line, &reason);
     }
     server.fails("queue set jobs DelaySeconds=1h", "InvalidAttributeValue: ");

@@ -25,7 +25,7 @@ fn every_command_names_the_tenant_that_has_the_queue() {
         "receive jobs",
         "peek jobs",
         "peek jobs --find m",
-        "message delete jobs --find m --yes",
+        "message delete jobs --find m --all-matching --yes",
         "message move jobs --find m --yes",
     ] {
         server.fails(line, "Tenant acme has a queue jobs: pass --tenant acme");
