@@ -1,6 +1,7 @@
 //! Finds the CA bundle of the AWS settings.
 
-use crate::profile::{Profile, variable};
+use crate::environment::variable;
+use crate::profile::Profile;
 use crate::trust::{BUNDLE_SETTING, BUNDLE_VARIABLE, Trust};
 use std::path::Path;
 

@@ -1,7 +1,8 @@
 //! The endpoints that the AWS SDKs would use, from the environment and the user's profile.
 
 use crate::amazon::amazon_region;
-use crate::profile::{Profile, variable};
+use crate::environment::variable;
+use crate::profile::Profile;
 
 /// The URL that is configured for a service, `sqs` or `sns`. `profile` defaults to `AWS_PROFILE`.
 ///

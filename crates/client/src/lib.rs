@@ -10,6 +10,7 @@ mod configured_trust;
 mod credential_process;
 mod credentials;
 pub mod endpoints;
+mod environment;
 mod error;
 mod link;
 pub mod monitoring;

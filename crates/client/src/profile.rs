@@ -3,13 +3,13 @@
 use crate::amazon::{amazon_region, sts_beside};
 use crate::credential_process;
 use crate::credentials::{Credentials, WORD_FORM, is_word};
+use crate::environment::variable;
 use crate::profile_file::{ProfileFile, Section, Setting};
 use crate::session::CredentialSource;
 use crate::setting_form;
 use crate::trust::Trust;
 use crate::web_identity::{ForeignToken, WebIdentity};
 use anyhow::{Context, bail, ensure};
-use std::env;
 use std::time::SystemTime;
 
 pub use crate::credential_process::AccessKey;
@@ -299,12 +299,7 @@ fn reject(sources: &[&str], value: impl Fn(&str) -> Option<String>) -> anyhow::R
     }
 }
 
-/// An environment variable; `None` if it is empty.
-pub(crate) fn variable(name: &str) -> Option<String> {
-    env::var(name).ok().filter(|value| !value.is_empty())
-}
-
-/// The same, but fails if it is malformed.
+/// An environment variable unless it is empty; fails if it is malformed.
 fn checked_variable(name: &str) -> anyhow::Result<Option<String>> {
     checked(name, variable(name))
 }

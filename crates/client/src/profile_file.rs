@@ -1,6 +1,6 @@
 //! Reads the sections of AWS's `config` and `credentials` files.
 
-use crate::profile::variable;
+use crate::environment::variable;
 use anyhow::Context;
 use hikyaku_text::read_text;
 use std::collections::BTreeMap;

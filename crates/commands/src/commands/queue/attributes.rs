@@ -3,7 +3,8 @@
 //! The server decides which attributes are valid, because a newer release or another SQS endpoint may accept more than this
 //! client knows. The parser's findings explain a rejection.
 
-use super::{arn, show_one};
+use super::arn::arn;
+use super::show::show;
 use crate::connection::TenantArgs;
 use crate::connection::admin::RefusedAction;
 use crate::connection::sqs::TenantQueues;
@@ -104,7 +105,7 @@ pub async fn create(
     let input = json!({ "QueueName": queue });
     given.send(&mut queues, "CreateQueue", input).await?;
     drop(queues);
-    show_one(args, queue, None).await
+    show(args, queue, None).await
 }
 
 pub async fn set(
