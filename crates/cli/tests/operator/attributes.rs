@@ -79,6 +79,26 @@ fn a_dead_letter_queue_is_set_and_removed_by_name() {
 }
 
 #[test]
+fn the_dead_letter_queue_and_the_count_are_changed_separately() {
+    let server = Fixture(Server::start(&[]));
+    server.ok("queue create first");
+    server.ok("queue create second");
+    server.ok("queue create jobs");
+    for (change, target, receives) in [
+        ("DeadLetterQueue=first", "first", 3),
+        ("MaxReceiveCount=5", "first", 5),
+        ("DeadLetterQueue=second", "second", 5),
+    ] {
+        server.ok(&format!("queue set jobs {change}"));
+        let text = attribute(&server, "jobs", "RedrivePolicy");
+        let policy: Value = text.as_str().unwrap().parse().unwrap();
+        let arn = attribute(&server, target, "QueueArn");
+        let expected = json!({ "deadLetterTargetArn": arn, "maxReceiveCount": receives });
+        assert_eq!(policy, expected, "{change}");
+    }
+}
+
+#[test]
 fn a_queues_file_takes_units_as_the_commands_do() {
     let server = Fixture(Server::start(&[]));
     let (_file, line) = apply(

@@ -9,9 +9,10 @@ use crate::connection::TenantArgs;
 use crate::connection::admin::RefusedAction;
 use crate::connection::sqs::TenantQueues;
 use crate::definitions::file_entry::{DEAD_LETTER_QUEUE, MAX_RECEIVE_COUNT, Strings};
-use crate::definitions::queue_attributes::{ONLY_FIFO, ParsedAttributes, redrive_policy};
+use crate::definitions::queue_attributes::{ONLY_FIFO, ParsedAttributes, explain, redrive_policy};
 use crate::output::{escape, note};
 use anyhow::{Context, ensure};
+use hikyaku_sqs::queue_attributes::redrive::RedrivePolicy;
 use hikyaku_sqs::queue_attributes::table::QueueAttributeName as Attribute;
 use serde_json::{Value, json};
 
@@ -111,9 +112,11 @@ pub async fn create(
 pub async fn set(
     args: &TenantArgs,
     queue: &str,
-    arguments: Vec<(String, String)>,
+    mut arguments: Vec<(String, String)>,
 ) -> anyhow::Result<()> {
     let mut queues = TenantQueues::open(args).await?;
+    let kept = kept_redrive_setting(&mut queues, queue, &arguments).await?;
+    arguments.extend(kept);
     let given = Given::resolve(&mut queues, queue, arguments).await?;
     let warnings = loss_warnings(&mut queues, queue, &given.attributes).await;
     let input = json!({ "QueueUrl": queue });
@@ -122,6 +125,32 @@ pub async fn set(
         note(warning);
     }
     Ok(())
+}
+
+/// If the arguments change only the dead-letter queue or only the count, the current value of the other, as an argument.
+async fn kept_redrive_setting(
+    queues: &mut TenantQueues,
+    queue: &str,
+    arguments: &[(String, String)],
+) -> anyhow::Result<Option<(String, String)>> {
+    let policy_name = Attribute::RedrivePolicy.as_str();
+    let given = Strings::from_iter(arguments.iter().cloned());
+    let target = given.get(DEAD_LETTER_QUEUE);
+    let is_partial = target.is_some() != given.contains_key(MAX_RECEIVE_COUNT);
+    if !is_partial || target.is_some_and(String::is_empty) || given.contains_key(policy_name) {
+        return Ok(None);
+    }
+    let input = json!({ "QueueUrl": queue, "AttributeNames": [policy_name] });
+    let current = queues.run("GetQueueAttributes", &input).await?;
+    let Some(text) = current["Attributes"][policy_name].as_str() else {
+        return Ok(None);
+    };
+    let policy = RedrivePolicy::parse(text).map_err(explain)?;
+    let (key, value) = match target {
+        Some(_) => (MAX_RECEIVE_COUNT, policy.max_receive_count().to_string()),
+        None => (DEAD_LETTER_QUEUE, policy.target().name.as_str().to_owned()),
+    };
+    Ok(Some((key.to_owned(), value)))
 }
 
 /// A warning for each of these attributes that deletes messages; none if the caller may not read the current ones.

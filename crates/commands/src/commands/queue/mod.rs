@@ -70,7 +70,8 @@ pub enum Command {
         #[command(flatten)]
         one: One,
 
-        /// Attributes as for `queue create`. To remove a policy, an option or the dead-letter queue, use an empty value.
+        /// Attributes as for `queue create`. `DeadLetterQueue` and `MaxReceiveCount` can each be changed without the other. To
+        /// remove a policy, an option or the dead-letter queue, use an empty value.
         #[arg(value_name = "NAME=VALUE", value_parser = pair, required = true)]
         attributes: Vec<(String, String)>,
     },
