@@ -109,7 +109,10 @@ fn every_part_that_is_not_known_refuses_the_whole() {
         ),
         (with("Foo", json!("bar")), "unknown field `Foo`"),
         (with("effect", json!("Allow")), "unknown field `effect`"),
-        (with("Effect", json!("allow")), "invalid Effect: allow"),
+        (
+            with("Effect", json!("allow")),
+            r#"invalid Effect: expected Allow or Deny, found "allow""#,
+        ),
         (with("Effect", Value::Null), "missing field `Effect`"),
         (
             with("Principal", Value::Null),

@@ -50,6 +50,12 @@ const MOBILE_ACTIONS: [&str; 21] = [
     "SetPlatformApplicationAttributes", "SetSMSAttributes", "VerifySMSSandboxPhoneNumber",
 ];
 
+/// AWS's message for a malformed policy.
+pub const ERROR_WITHOUT_CAUSE: &str = "Policy Error: null";
+
+/// AWS's message for a policy with an unknown action.
+pub const ACTION_OUT_OF_SCOPE: &str = "Policy statement action out of service scope!";
+
 const LABEL_MAX: usize = 100;
 
 /// The actions of SNS that policies may name, including those that are not implemented.
@@ -99,6 +105,14 @@ pub fn check_restrictions(given: Option<&str>, stored: Option<&str>) -> Result<(
         .map_err(|fault| SnsError::invalid(describe(fault)))
 }
 
+/// Why a new topic cannot have this policy. The messages of AWS do not always say.
+#[must_use]
+pub fn fault_of(text: &str) -> Option<PolicyFault> {
+    ResourcePolicy::submitted(text, LIMITS, is_for_topics)
+        .and_then(|_| ResourcePolicy::check_restrictions(text, LIMITS, &known_actions()))
+        .err()
+}
+
 fn is_for_topics(action: &str) -> bool {
     let Some((service, name)) = action.split_once(':') else {
         return action == "*";
@@ -111,13 +125,23 @@ fn is_for_topics(action: &str) -> bool {
         && (name.contains('*') || known.any(|it| it.eq_ignore_ascii_case(name)))
 }
 
+/// The message gives the cause, unless AWS is known to send another text.
 fn describe(fault: PolicyFault) -> String {
     match fault {
-        PolicyFault::Action(_) => "Policy statement action out of service scope!".to_owned(),
-        PolicyFault::TooMany { .. } | PolicyFault::Condition { .. } => {
-            format!("Policy Error: {fault}")
-        }
-        _ => "Policy Error: null".to_owned(),
+        PolicyFault::Action(_) => ACTION_OUT_OF_SCOPE.to_owned(),
+        PolicyFault::Form(_)
+        | PolicyFault::Empty
+        | PolicyFault::Value {
+            element: "Effect", ..
+        } => ERROR_WITHOUT_CAUSE.to_owned(),
+        PolicyFault::Version(_)
+        | PolicyFault::OneOf(_)
+        | PolicyFault::Misplaced(_)
+        | PolicyFault::AllowNotPrincipal
+        | PolicyFault::Value { .. }
+        | PolicyFault::Condition { .. }
+        | PolicyFault::Repeated(_)
+        | PolicyFault::TooMany { .. } => format!("Policy Error: {fault}"),
     }
 }
 

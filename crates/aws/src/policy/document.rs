@@ -388,7 +388,10 @@ fn statement(
         effect: match wire.effect.as_str() {
             "Allow" => Effect::Allow,
             "Deny" => Effect::Deny,
-            other => return Err(PolicyFault::value("Effect", other)),
+            other => {
+                let mismatch = Mismatch::new("Allow or Deny", other);
+                return Err(PolicyFault::value("Effect", mismatch));
+            }
         },
         principals,
         actions: Selection {
@@ -461,11 +464,7 @@ fn conditions(
     version: Option<&str>,
     limits: PolicyLimits,
 ) -> Result<Vec<Condition>, PolicyFault> {
-    let fault = |place: String, mismatch| PolicyFault::Condition {
-        statement,
-        place: place.escape_debug().to_string(),
-        mismatch,
-    };
+    let fault = |place: String, mismatch| PolicyFault::condition(statement, &place, mismatch);
     let operators = members(
         value,
         r#"operators, as in {"Bool":{"aws:SecureTransport":"true"}}"#,

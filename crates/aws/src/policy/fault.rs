@@ -101,4 +101,13 @@ impl PolicyFault {
         let value = value.to_string();
         Self::Value { element, value }
     }
+
+    /// See [`PolicyFault::Condition`]. Control characters in `place` are escaped.
+    pub(super) fn condition(statement: usize, place: &str, mismatch: Mismatch) -> Self {
+        Self::Condition {
+            statement,
+            place: place.escape_debug().to_string(),
+            mismatch,
+        }
+    }
 }

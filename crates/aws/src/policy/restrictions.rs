@@ -9,7 +9,7 @@ use std::sync::LazyLock;
 use serde_json::Value;
 
 use super::budget;
-use super::fault::PolicyFault;
+use super::fault::{Mismatch, PolicyFault};
 use super::pattern;
 use super::principal::without_path;
 use super::text::WITH_VARIABLES;
@@ -65,7 +65,7 @@ const ARN_FIELDS: usize = 6;
 /// Fails for the first name in a restriction that can match nothing.
 pub(super) fn check(document: &WireDocument, known: &[KnownAction]) -> Result<(), PolicyFault> {
     let has_variables = document.version.as_deref() == Some(WITH_VARIABLES);
-    for statement in &document.statement {
+    for (number, statement) in (1..).zip(&document.statement) {
         let is_deny = statement.effect == "Deny";
         let (actions, resources) = match is_deny {
             true => (&statement.action, &statement.resource),
@@ -78,11 +78,19 @@ pub(super) fn check(document: &WireDocument, known: &[KnownAction]) -> Result<()
             check_resources(&texts("Resource", resources)?, has_variables, known)?;
         }
         for (operator, keys) in statement.condition.iter().flat_map(members) {
-            if operator.contains("Arn") && is_deny != operator.contains("ArnNot") {
-                check_arn_operands(keys, has_variables)?;
-            }
-            if is_deny != operator.contains("Not") {
-                check_principal_paths(keys)?;
+            let restricts_arns = operator.contains("Arn") && is_deny != operator.contains("ArnNot");
+            let restricts = is_deny != operator.contains("Not");
+            for (key, values) in members(keys) {
+                let fault = |mismatch| {
+                    PolicyFault::condition(number, &format!(" at {operator}.{key}"), mismatch)
+                };
+                if restricts_arns {
+                    check_arn_operands(&texts("Condition", values)?, has_variables)
+                        .map_err(fault)?;
+                }
+                if restricts && key.eq_ignore_ascii_case("aws:PrincipalArn") {
+                    check_principal_paths(&texts("Condition", values)?).map_err(fault)?;
+                }
             }
         }
     }
@@ -207,16 +215,14 @@ fn check_resources(
 }
 
 /// ARN operators compare field by field, so a value with fewer fields never matches.
-fn check_arn_operands(keys: &Value, has_variables: bool) -> Result<(), PolicyFault> {
-    for (_, values) in members(keys) {
-        for value in texts("Condition", values)? {
-            let fields: Vec<_> = value.split(':').collect();
-            let is_arn = fields.len() >= ARN_FIELDS && pattern::matches(fields[0], "arn");
-            let is_variable = has_variables && value.contains("${");
-            if !is_arn && !is_variable {
-                let reason = format!("{value} is not an ARN of {ARN_FIELDS} fields");
-                return Err(PolicyFault::value("Condition", reason));
-            }
+fn check_arn_operands(values: &[String], has_variables: bool) -> Result<(), Mismatch> {
+    for value in values {
+        let fields: Vec<_> = value.split(':').collect();
+        let is_arn = fields.len() >= ARN_FIELDS && pattern::matches(fields[0], "arn");
+        let is_variable = has_variables && value.contains("${");
+        if !is_arn && !is_variable {
+            let expected = "an ARN of six fields, as in arn:aws:sns:REGION:ACCOUNT:NAME";
+            return Err(Mismatch::new(expected, value.as_str()));
         }
     }
     Ok(())
@@ -224,29 +230,24 @@ fn check_arn_operands(keys: &Value, has_variables: bool) -> Result<(), PolicyFau
 
 /// `aws:PrincipalArn` has at most one slash: users and roles have no path, and a session has its role's ARN. A condition
 /// ignores a path only before a literal name.
-fn check_principal_paths(keys: &Value) -> Result<(), PolicyFault> {
-    let conditions = members(keys).filter(|(key, _)| key.eq_ignore_ascii_case("aws:PrincipalArn"));
-    for (_, values) in conditions {
-        let values = texts("Condition", values)?;
-        let names_role = values.iter().any(|value| value.contains(":role/"));
-        for value in &values {
-            let compared = match value.contains("${") {
-                true => variables_as_wildcards(value),
-                false => without_path(value).into_owned(),
+fn check_principal_paths(values: &[String]) -> Result<(), Mismatch> {
+    let names_role = values.iter().any(|value| value.contains(":role/"));
+    for value in values {
+        let compared = match value.contains("${") {
+            true => variables_as_wildcards(value),
+            false => without_path(value).into_owned(),
+        };
+        let is_session = compared.contains(":assumed-role/");
+        // Policies for AWS often list a role's sessions beside the role.
+        if is_session && names_role {
+            continue;
+        }
+        if is_session || compared.matches('/').count() > 1 {
+            let expected = match is_session {
+                true => "the ARN of a role, because that of a session matches nobody",
+                false => "an ARN without a path, because a pattern with one matches nobody",
             };
-            let is_session = compared.contains(":assumed-role/");
-            // Policies for AWS often list a role's sessions beside the role.
-            if is_session && names_role {
-                continue;
-            }
-            if is_session || compared.matches('/').count() > 1 {
-                let cause = match is_session {
-                    true => "a session has the ARN of its role",
-                    false => "users and roles have no path",
-                };
-                let reason = format!("{value} matches nobody, because {cause}");
-                return Err(PolicyFault::value("Condition", reason));
-            }
+            return Err(Mismatch::new(expected, value.as_str()));
         }
     }
     Ok(())

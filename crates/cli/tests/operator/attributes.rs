@@ -45,6 +45,31 @@ fn a_bad_attribute_is_explained_alike_everywhere() {
 }
 
 #[test]
+fn a_rejected_policy_is_explained_for_queues_and_topics() {
+    let server = Fixture(Server::start(&[]));
+    let condition = json!({ "ArnEquals": { "aws:SourceArn": "foo" } });
+    for (kind, service) in [("queue", "sqs"), ("topic", "sns")] {
+        server.ok(&format!("{kind} create jobs"));
+        #[rustfmt::skip] // a table: one line each
+        let cases = [
+            ("Effect", json!("allow"), "invalid Effect: expected Allow or Deny"),
+            ("Resource", json!("arn:aws:sqs:jobs"), "arn:aws:sqs:jobs matches no ARN"),
+            ("Action", json!(format!("{service}:Bogus")), ":Bogus"),
+            ("Condition", condition.clone(), "at ArnEquals.aws:SourceArn: expected an ARN"),
+            ("Efect", json!("Deny"), "Efect"),
+        ];
+        for (element, value, cause) in cases {
+            let action = format!("{service}:*");
+            let mut statement = json!({ "Effect": "Deny", "Principal": "*", "Action": action });
+            statement[element] = value;
+            let policy = json!({ "Statement": [statement] });
+            server.fails(&format!("{kind} set jobs Policy={policy}"), cause);
+            server.fails(&format!("{kind} create new Policy={policy}"), cause);
+        }
+    }
+}
+
+#[test]
 fn a_dead_letter_queue_is_set_and_removed_by_name() {
     let server = Fixture(Server::start(&[]));
     let policy = || {

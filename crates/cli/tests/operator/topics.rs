@@ -143,7 +143,7 @@ fn topics_and_subscriptions_are_changed_and_deleted_only_with_confirmation() {
         ),
         (
             "topic set events Policy={",
-            "Policy: invalid policy document",
+            "Policy: malformed policy document",
         ),
         (
             "topic create x DisplayName=a\tb",

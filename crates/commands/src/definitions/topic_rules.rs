@@ -9,6 +9,7 @@ use hikyaku_sns::archive::ARCHIVE_POLICY;
 use hikyaku_sns::arn::{FIFO_SUFFIX, TopicArn};
 use hikyaku_sns::endpoint::{self, Protocol};
 use hikyaku_sns::error::SnsError;
+use hikyaku_sns::policy::{self, ACTION_OUT_OF_SCOPE, ERROR_WITHOUT_CAUSE};
 use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use hikyaku_sns::tags;
 use hikyaku_sns::topic_attributes::{ON_FULL_SUBSCRIBER, STORED, TopicAttributes};
@@ -62,7 +63,9 @@ pub fn updated_topic(topic: &TopicDescription, changes: &Strings) -> Result<Stri
     let arn = TopicArn::parse("TopicArn", &topic.arn, None).map_err(explain)?;
     let mut attributes = TopicAttributes(topic.attributes.clone());
     let changed = attributes.change(changes.clone(), topic.name.ends_with(FIFO_SUFFIX));
-    attributes.0.extend(changed.map_err(explain)?.0);
+    let changed = changed
+        .map_err(|error| policy_cause(&error.message, changes).unwrap_or_else(|| explain(error)));
+    attributes.0.extend(changed?.0);
     attributes.0.retain(|_, value| !value.is_empty());
     Ok(attributes.without_defaults(&arn))
 }
@@ -97,6 +100,7 @@ pub fn explain_rejection(
         let clearer = match reason.trim_start_matches("Attributes Reason: ") {
             "AttributeName" => rejected_attribute(given, known),
             "SQS endpoint ARN" => Some(format!("invalid endpoint: {EXPECTED_ENDPOINT}")),
+            bare if let Some(cause) = policy_cause(bare, given) => Some(format!("Policy: {cause}")),
             bare => clearer_cause(bare.trim_start_matches(INVALID))
                 .map(|(key, cause)| format!("{key}: {cause}"))
                 .or_else(|| reason.starts_with(INVALID).then(|| reason.to_owned())),
@@ -106,6 +110,14 @@ pub fn explain_rejection(
         }
     }
     error
+}
+
+/// What is wrong with the policy among the attributes, if the message of SNS does not say.
+fn policy_cause(message: &str, given: &Strings) -> Option<String> {
+    if !message.ends_with(ERROR_WITHOUT_CAUSE) && !message.ends_with(ACTION_OUT_OF_SCOPE) {
+        return None;
+    }
+    Some(policy::fault_of(given.get("Policy")?)?.to_string())
 }
 
 /// The attribute that SNS rejects without naming it, with the cause.
@@ -139,7 +151,7 @@ fn clearer_cause(message: &str) -> Option<(&'static str, &'static str)> {
         "Invalid FifoThroughputScope: Topic" | "Invalid FifoThroughputScope: " => {
             Some((THROUGHPUT_SCOPE, "cannot be changed back from MessageGroup"))
         }
-        "Policy Error: null" => Some(("Policy", "invalid policy document")),
+        ERROR_WITHOUT_CAUSE => Some(("Policy", "invalid policy document")),
         "DisplayName" => Some((
             "DisplayName",
             "expected at most 100 characters, without control characters",

@@ -222,7 +222,8 @@ mod tests {
         ));
         std::fs::write(&policy_file, open.replace("Allow", "Permit")).unwrap();
         let refusal = access(user("ann")).unwrap().to_string();
-        assert!(refusal.ends_with("invalid Effect: Permit"), "{refusal}");
+        let cause = r#"invalid Effect: expected Allow or Deny, found "Permit""#;
+        assert!(refusal.ends_with(cause), "{refusal}");
     }
 
     #[test]

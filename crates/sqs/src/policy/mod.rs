@@ -75,17 +75,26 @@ fn is_for_queues(text: &str) -> bool {
     name == Some("*") || Action::ALL.into_iter().any(permits)
 }
 
-/// AWS mostly reports only that the value is invalid; the cause is kept for the log, or for a condition given to the client.
+/// The message gives the cause, unless AWS is known to send another text. The cause of a malformed or empty document is
+/// then kept as the detail.
 impl From<PolicyFault> for SqsError {
     fn from(fault: PolicyFault) -> Self {
         let over = |message: String| SqsError::new(ErrorCode::OverLimit, message);
         let (what, found, most) = match &fault {
             PolicyFault::TooMany { what, found, most } => (what, found, most),
             PolicyFault::Action(name) => return SqsError::no_action_to_permit(name),
-            PolicyFault::Condition { .. } => {
+            PolicyFault::Form(_) | PolicyFault::Empty => {
+                return SqsError::invalid_attribute_value("Policy").because(fault);
+            }
+            PolicyFault::Version(_)
+            | PolicyFault::OneOf(_)
+            | PolicyFault::Misplaced(_)
+            | PolicyFault::AllowNotPrincipal
+            | PolicyFault::Value { .. }
+            | PolicyFault::Condition { .. }
+            | PolicyFault::Repeated(_) => {
                 return SqsError::invalid_option_value("Policy", &fault.to_string());
             }
-            _ => return SqsError::invalid_attribute_value("Policy").because(fault),
         };
         let in_statement = |what: &str| {
             format!(

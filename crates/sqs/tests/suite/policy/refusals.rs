@@ -138,6 +138,22 @@ fn a_client_names_actions_one_by_one_and_says_something() {
 }
 
 #[test]
+fn a_condition_that_can_match_nothing_is_named_with_the_expected_form() {
+    let path = "arn:aws:iam::*:role/team/*";
+    let session = "arn:aws:sts::*:assumed-role/a/*";
+    for (key, value, form) in [
+        ("aws:SourceArn", "foo", "an ARN of six fields"),
+        ("aws:PrincipalArn", path, "an ARN without a path"),
+        ("aws:PrincipalArn", session, "the ARN of a role"),
+    ] {
+        let deny = with("Condition", json!({ "ArnLike": { key: value } })).replace("Allow", "Deny");
+        let message = check_restrictions(&deny, None).unwrap_err().message;
+        let cause = format!("statement 1 at ArnLike.{key}: expected {form}");
+        assert!(message.contains(&cause), "{message}");
+    }
+}
+
+#[test]
 fn a_deny_on_a_malformed_arn_is_rejected_but_still_loads() {
     let allow = with("Resource", json!("arn:aws:sqs:us-east-1:orders"));
     check_restrictions(&allow, None).unwrap();
