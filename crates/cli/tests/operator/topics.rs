@@ -159,6 +159,10 @@ fn topics_and_subscriptions_are_changed_and_deleted_only_with_confirmation() {
             "topic set events --subscription jobs Foo=1",
             "Foo: unknown attribute",
         ),
+        (
+            "topic subscribe events jobs RawMessageDelivry=true",
+            "did you mean RawMessageDelivery?",
+        ),
         ("topic subscribe events htp://x", "an HTTP or HTTPS URL"),
         (
             "topic subscribe events jobs.fifo",

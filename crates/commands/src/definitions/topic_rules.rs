@@ -99,6 +99,7 @@ pub fn explain_rejection(
     {
         let clearer = match reason.trim_start_matches("Attributes Reason: ") {
             "AttributeName" => rejected_attribute(given, known),
+            bare if bare.starts_with("Unknown attribute ") => rejected_attribute(given, known),
             "SQS endpoint ARN" => Some(format!("invalid endpoint: {EXPECTED_ENDPOINT}")),
             bare if let Some(cause) = policy_cause(bare, given) => Some(format!("Policy: {cause}")),
             bare => clearer_cause(bare.trim_start_matches(INVALID))
