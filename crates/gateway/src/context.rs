@@ -23,6 +23,7 @@ use crate::limits::Limiter;
 use crate::limits::connections::CountedConnection;
 use crate::metering::Tally;
 use crate::metrics::Metrics;
+use crate::policy_mistakes::PolicyMistakes;
 
 /// An authenticated request to a service with the actions `A` and the grants `G`.
 pub(crate) struct RequestContext<'a, A, G> {
@@ -52,6 +53,8 @@ pub(crate) struct RequestContext<'a, A, G> {
     pub(crate) access_key: Option<&'a str>,
     /// Parsed resource policies.
     pub(crate) policies: &'a PolicyCache,
+    /// The mistakes in stored policies, for advice.
+    pub(crate) policy_mistakes: &'a PolicyMistakes,
     /// What publishes and subscriptions need.
     pub(crate) delivery: &'a Delivery,
     /// Limits of tenants.
@@ -101,6 +104,7 @@ impl<'a> RequestContext<'a, (), ()> {
             user_agent: self.user_agent,
             access_key: self.access_key,
             policies: self.policies,
+            policy_mistakes: self.policy_mistakes,
             delivery: self.delivery,
             limits: self.limits,
             limiter: self.limiter,

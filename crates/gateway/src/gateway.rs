@@ -25,6 +25,7 @@ use crate::config::GatewayConfig;
 use crate::limits::Limiter;
 use crate::metrics::{Metrics, MetricsSource, write_events, write_webhooks};
 use crate::operator::edit_locks::EditLocks;
+use crate::policy_mistakes::PolicyMistakes;
 use crate::reset_request::ResetRequests;
 use crate::services::ServiceId;
 use crate::startup_gate::StartupGate;
@@ -45,6 +46,7 @@ pub struct Gateway {
     sources: RwLock<Vec<MetricsSource>>,
     /// The parsed policies of queues.
     pub(crate) policies: Arc<PolicyCache>,
+    pub(crate) policy_mistakes: PolicyMistakes,
     /// The URL of the first listener, for links in what operators publish without a `public_url`.
     own_url: OnceLock<String>,
     edit_locks: EditLocks,
@@ -77,6 +79,7 @@ impl Gateway {
             startup_status,
             startup_gate: StartupGate::default(),
             policies,
+            policy_mistakes: PolicyMistakes::default(),
             config,
             access: RwLock::new(Arc::new(access)),
             sources: RwLock::default(),

@@ -24,6 +24,7 @@ mod metering;
 mod metrics;
 mod operator;
 mod pipeline;
+mod policy_mistakes;
 mod reset_request;
 mod service;
 mod services;

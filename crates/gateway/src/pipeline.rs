@@ -406,6 +406,7 @@ impl Pipeline<'_> {
             user_agent: user_agent.as_deref(),
             access_key: caller.access_key_id(),
             policies: &gateway.policies,
+            policy_mistakes: &gateway.policy_mistakes,
             delivery: request.delivery,
             limits: &gateway.config.limits,
             limiter: Some(&gateway.limiter),

@@ -48,7 +48,8 @@ impl Gateway {
 
     /// The advice about queues of any tenants, in the same order; `None` while the node is starting.
     pub async fn assess_queues(&self, queues: &[Arc<QueueRecord>]) -> Option<Vec<Assessment>> {
-        Some(advice::assess_all(self.delivery.get()?.node(), queues).await)
+        let node = self.delivery.get()?.node();
+        Some(advice::assess_all(node, &self.policy_mistakes, queues).await)
     }
 
     /// Runs an action as the root of a tenant: an SQS action or an admin operation. Input and output
@@ -106,6 +107,7 @@ impl Gateway {
                 user_agent: None,
                 access_key: Some("operator"),
                 policies: &self.policies,
+                policy_mistakes: &self.policy_mistakes,
                 limits: &self.config.limits,
                 limiter: source.map(|_| &self.limiter),
                 base_url: self.config.public_url.as_deref().unwrap_or(&local),

@@ -13,6 +13,7 @@ use hikyaku_queue::Counts;
 use hikyaku_sqs::error::SqsError;
 
 use super::call::Call;
+use crate::policy_mistakes::PolicyMistakes;
 use crate::services::sqs::errors;
 
 /// The queues that one page of advice covers.
@@ -31,7 +32,7 @@ pub(super) async fn list(request: ListAdvice, call: &Call<'_>) -> Result<AdviceP
         .node
         .list_queues(call.tenant.id, "", after, PAGE_QUEUES);
     let queues = listing.await.map_err(errors::of_control)?;
-    let assessments = assess_all(call.node, &queues).await;
+    let assessments = assess_all(call.node, call.policy_mistakes, &queues).await;
     let complete = assessments.iter().all(|assessment| assessment.complete);
     let advice = assessments
         .into_iter()
@@ -44,13 +45,18 @@ pub(super) async fn list(request: ListAdvice, call: &Call<'_>) -> Result<AdviceP
 }
 
 /// One assessment for each queue, in the same order. The queues may belong to any tenants.
-pub(crate) async fn assess_all(node: &Node, queues: &[Arc<QueueRecord>]) -> Vec<Assessment> {
+pub(crate) async fn assess_all(
+    node: &Node,
+    mistakes: &PolicyMistakes,
+    queues: &[Arc<QueueRecord>],
+) -> Vec<Assessment> {
     let observations = Observations::read(node, queues, false).await;
     let mut assessments = Vec::new();
     for queue in queues {
-        assessments.push(observations.assess(queue));
+        let checks_policy = mistakes.needs_check(queue);
+        assessments.push(observations.assess(queue, mistakes));
         // The policies of a page may have megabytes.
-        if !queue.settings.policy.is_empty() {
+        if checks_policy {
             tokio::task::yield_now().await;
         }
     }
@@ -82,7 +88,7 @@ impl<'a> Observations<'a> {
     }
 
     /// Applies every rule to one of the observed queues.
-    pub(super) fn assess(&self, queue: &QueueRecord) -> Assessment {
+    pub(super) fn assess(&self, queue: &QueueRecord, mistakes: &PolicyMistakes) -> Assessment {
         let mut advice = Vec::new();
         let limit_used_percent = self.counts(queue).limit_used_percent;
         advice.extend(Advice::on_limit_use(&queue.name, limit_used_percent));
@@ -90,7 +96,7 @@ impl<'a> Observations<'a> {
         advice.extend(self.on_new_dead_letters(queue));
         advice.extend(self.on_late_deletes(queue));
         advice.extend(self.on_unconsumed(queue));
-        advice.extend(on_policy(&queue.name, &queue.settings.policy));
+        advice.extend(self.on_policy(queue, mistakes));
         advice.extend(self.on_redrive(queue));
         let descriptor = &queue.descriptor;
         Assessment {
@@ -159,6 +165,11 @@ impl<'a> Observations<'a> {
         Advice::on_unconsumed(&queue.name, counts.visible, recent.oldest_ms)
     }
 
+    fn on_policy(&self, queue: &QueueRecord, mistakes: &PolicyMistakes) -> Option<Advice> {
+        let reason = mistakes.of(queue, |other| self.node.catalogue().get(other).is_some())?;
+        Some(Advice::on_policy_mistake(&queue.name, &reason))
+    }
+
     fn on_redrive(&self, queue: &QueueRecord) -> Vec<Advice> {
         let redrive = queue.descriptor.redrive.as_ref();
         let Some((redrive, target)) = redrive.zip(self.dead_letter_queue(queue)) else {
@@ -191,28 +202,5 @@ impl<'a> Observations<'a> {
     fn dead_letter_queue(&self, queue: &QueueRecord) -> Option<Arc<QueueRecord>> {
         let redrive = queue.descriptor.redrive.as_ref()?;
         self.node.catalogue().get(redrive.target)
-    }
-}
-
-/// Only new policies are validated, so a stored or restored one can have a mistake.
-fn on_policy(queue: &str, policy: &str) -> Option<Advice> {
-    if policy.is_empty() {
-        return None;
-    }
-    let error = hikyaku_sqs::policy::check_restrictions(policy, None).err()?;
-    let reason = error.detail.as_deref().unwrap_or(&error.message);
-    Some(Advice::on_policy_mistake(queue, reason))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::on_policy;
-
-    #[test]
-    fn a_stored_policy_with_a_mistake_deserves_advice() {
-        let deny = r#"{"Statement":{"Effect":"Deny","Principal":"*","Action":"sqs:Prge*"}}"#;
-        assert!(on_policy("jobs", deny).is_some());
-        assert_eq!(on_policy("jobs", &deny.replace("Prge", "Purge")), None);
-        assert_eq!(on_policy("jobs", ""), None);
     }
 }

@@ -13,7 +13,7 @@ pub(super) async fn describe(
 ) -> Result<Consumption, SqsError> {
     let queues = [call.read_queue(&request.queue_url).await?];
     let observations = Observations::read(call.node, &queues, true).await;
-    let advice = observations.assess(&queues[0]).advice;
+    let advice = observations.assess(&queues[0], call.policy_mistakes).advice;
     let mut report = observations.consumption;
     let descriptor = &queues[0].descriptor;
     let found = report.queues.remove(&descriptor.id).unwrap_or_default();

@@ -1,7 +1,8 @@
-//! The advice about a backlog without consumers. The clock is paused.
+//! The advice about queues. The clock is paused.
 
 use std::time::Duration;
 
+use hikyaku_aws::policy::steps_on_this_thread;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
@@ -129,4 +130,24 @@ async fn dead_letters_are_recognised_after_their_queue_and_topic_are_deleted() {
 
     sleep(Duration::from_hours(1)).await;
     assert_eq!(run("ListAdvice", json!({})).await["Advice"], json!([]));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_policy_is_checked_once_for_each_change() {
+    let fixture = Fixture::start().await;
+    let run = async |action: &str, members: Value| fixture.operate(ALICE, action, members).await;
+    let checks_policy = async || {
+        let before = steps_on_this_thread();
+        run("ListAdvice", json!({})).await;
+        steps_on_this_thread() > before
+    };
+    run("CreateQueue", json!({ "QueueName": "jobs" })).await;
+    for action in ["sqs:PurgeQueue", "sqs:DeleteQueue"] {
+        let statement = json!({ "Effect": "Deny", "Principal": "*", "Action": action });
+        let policy = json!({ "Statement": statement }).to_string();
+        let members = json!({ "QueueUrl": "jobs", "Attributes": { "Policy": policy } });
+        run("SetQueueAttributes", members).await;
+        assert!(checks_policy().await);
+        assert!(!checks_policy().await);
+    }
 }
