@@ -29,6 +29,8 @@ shapes! {
 
     /// Lists the advice about a tenant's queues.
     request ListAdvice {
+        /// Only queues whose names start with this. An older release rejects it.
+        prefix: Option<String>,
         /// The token of the previous page.
         next_token: Option<String>,
     }

@@ -27,10 +27,11 @@ pub(super) struct Observations<'a> {
 }
 
 pub(super) async fn list(request: ListAdvice, call: &Call<'_>) -> Result<AdvicePage, SqsError> {
+    let prefix = request.prefix.as_deref().unwrap_or_default();
     let after = request.next_token.as_deref();
     let listing = call
         .node
-        .list_queues(call.tenant.id, "", after, PAGE_QUEUES);
+        .list_queues(call.tenant.id, prefix, after, PAGE_QUEUES);
     let queues = listing.await.map_err(errors::of_control)?;
     let assessments = assess_all(call.node, call.policy_mistakes, &queues).await;
     let complete = assessments.iter().all(|assessment| assessment.complete);

@@ -62,6 +62,8 @@ async fn only_a_backlog_that_nobody_works_on_or_holds_back_lacks_consumers() {
             expected
         );
     }
+    let page = run("ListAdvice", json!({ "Prefix": "po" })).await;
+    assert_eq!(page["Advice"][0]["Queue"], "polled");
     assert_eq!(
         fixture.operate(BOB, "ListAdvice", json!({})).await["Advice"],
         json!([])

@@ -1,6 +1,7 @@
 //! Advice in `queue list`, and its filter for problems.
 
 use std::fs;
+use std::sync::mpsc::channel;
 
 use hikyaku_test_support::wait::{Wait, retry_unless};
 use serde_json::json;
@@ -156,6 +157,27 @@ fn a_tenants_token_lists_only_its_own_problems() {
     let list = "queue list --all-tenants --problems --no-headers --columns tenant_name";
     server.wait_for(&with("admin", list), "acme\nglobex");
     assert_eq!(server.ok(&with("own", list)), "acme");
+}
+
+#[test]
+fn the_advice_for_a_prefix_is_also_read_from_an_older_release() {
+    let mut server = with_dead_letter_queue();
+    let (record, inputs) = channel();
+    server.intercept(move |action, input| {
+        if action == "ListAdvice" {
+            record.send(input.clone()).unwrap();
+            if input.get("Prefix").is_some() {
+                *input = json!({ "UnknownMember": "" });
+            }
+        }
+        true
+    });
+    assert_eq!(
+        server.ok(&format!("queue list ord {COLUMNS}")),
+        "orders,no retries"
+    );
+    let inputs = Vec::from_iter(inputs.try_iter());
+    assert_eq!(inputs, [json!({ "Prefix": "ord" }), json!({})]);
 }
 
 #[test]

@@ -7,7 +7,7 @@ use hikyaku_admin_api::consumption::ListAdvice;
 use hikyaku_admin_api::v1;
 
 use super::overview::{ListedQueue, Overview};
-use crate::connection::admin::Connection;
+use crate::connection::admin::{Connection, RefusedAction};
 use crate::connection::pages;
 use crate::connection::sqs::TenantQueues;
 use crate::output::note;
@@ -20,7 +20,7 @@ impl AdviceByQueue {
     /// Covers at least the queues whose names start with `prefix`. Warns if a partition leader did not respond.
     pub async fn read(overview: &mut Overview, prefix: &str) -> anyhow::Result<Self> {
         match overview {
-            Overview::One(tenant) => Self::of_tenant(tenant).await,
+            Overview::One(tenant) => Self::of_tenant(tenant, prefix).await,
             Overview::All(connection) => Self::of_all_tenants(connection, prefix).await,
         }
     }
@@ -33,12 +33,25 @@ impl AdviceByQueue {
         self.0.get(&key).map_or(&[], Vec::as_slice)
     }
 
-    async fn of_tenant(tenant: &mut TenantQueues) -> anyhow::Result<Self> {
+    async fn of_tenant(tenant: &mut TenantQueues, prefix: &str) -> anyhow::Result<Self> {
         let mut found = Self::default();
-        let mut request = ListAdvice::default();
+        let mut request = ListAdvice {
+            prefix: (!prefix.is_empty()).then(|| prefix.to_owned()),
+            next_token: None,
+        };
         let mut is_complete = true;
         loop {
-            let page = tenant.operate(&request).await?;
+            let page = match tenant.operate(&request).await {
+                // An older release knows no prefix.
+                Err(error)
+                    if request.prefix.is_some()
+                        && RefusedAction::is(&error, "SerializationException") =>
+                {
+                    request.prefix = None;
+                    continue;
+                }
+                result => result?,
+            };
             is_complete &= page.complete != Some(false);
             for advice in page.advice {
                 let key = (None, advice.queue.clone());
