@@ -43,7 +43,8 @@ shapes! {
         /// The delete rate, averaged over a few seconds.
         #[schema(required, nullable = false)]
         deleted_per_second: Option<f64>,
-        /// Whether messages wait, and more have arrived than left in the last few seconds. Dead letters count too.
+        /// Whether messages wait, and in the last few seconds more were sent or came as dead letters than were deleted or
+        /// dead-lettered. Redrives, moves and expiry are not counted.
         #[schema(required, nullable = false)]
         growing: Option<bool>,
         /// The name of its dead-letter queue; `null` if it has none.

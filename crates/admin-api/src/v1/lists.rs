@@ -50,7 +50,8 @@ pub struct Queue {
     pub sent_per_second: f64,
     /// The delete rate, averaged over a few seconds.
     pub deleted_per_second: f64,
-    /// Whether messages wait, and more have arrived than left in the last few seconds. Dead letters count too.
+    /// Whether messages wait, and in the last few seconds more were sent or came as dead letters than were deleted or
+    /// dead-lettered. Redrives, moves and expiry are not counted.
     #[serde(default)]
     pub growing: bool,
     /// The name of its dead-letter queue.

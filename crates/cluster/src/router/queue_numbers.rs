@@ -36,7 +36,8 @@ pub struct QueueNumbers {
 }
 
 impl QueueNumbers {
-    /// Whether messages wait, and more arrive than leave. Dead letters count for both of their queues.
+    /// Whether messages wait, and sends outpace deletes. Dead letters count for both of their queues; redrives, moves and
+    /// expiry do not count.
     pub fn is_growing(&self) -> bool {
         let waiting = self.counts.visible + self.counts.delayed;
         let arrivals = self.rates.sent + self.rates.dead_letters_received;
