@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use utoipa::ToSchema;
 
 /// The warning of a list in which an [`Assessment`] is not complete.
-pub const INCOMPLETE: &str = "a partition leader is unavailable, so advice may be missing";
+pub const INCOMPLETE: &str = "a node is unavailable, so advice may be missing";
 
 /// From this share of its limit, a queue is nearly full. The alert `HikyakuQueueFull` has the same threshold.
 const NEARLY_FULL_PERCENT: u64 = 80;
@@ -48,7 +48,7 @@ fn is_problem_by_default() -> bool {
 pub struct Assessment {
     /// Problems come first.
     pub advice: Vec<Advice>,
-    /// Whether the leader of every partition responded. Otherwise advice may be missing.
+    /// Whether every storage member responded. Otherwise advice may be missing.
     pub complete: bool,
 }
 

@@ -41,7 +41,7 @@ shapes! {
         advice: Vec<Advice>,
         /// Requests the next page. There may be one even if this page is empty.
         next_token: Option<String>,
-        /// Whether the leader of every partition responded. Otherwise advice may be missing. An older release omits it.
+        /// Whether every storage member responded. Otherwise advice may be missing. An older release omits it.
         complete: Option<bool>,
     }
 }
@@ -68,6 +68,6 @@ pub struct Consumption {
     pub consumers: Vec<RecentConsumer>,
     /// What should change.
     pub advice: Vec<Advice>,
-    /// Whether the leader of every partition responded. Otherwise counts may be too low, and consumers missing.
+    /// Whether every node that stores the queue responded. Otherwise counts may be too low, and consumers missing.
     pub complete: bool,
 }

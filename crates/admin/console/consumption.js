@@ -57,7 +57,7 @@ export function consumptionOf(tenant, queue) {
       summary,
       isComplete
         ? `Counts cover the last 30 to 60 minutes. ${found}`
-        : "A partition leader is unavailable or runs an older release, so counts and consumers may be missing.",
+        : "A node that stores this queue is unavailable or runs an older release, so counts and consumers may be missing.",
     );
   }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
-use hikyaku_metadata::TenantId;
+use hikyaku_metadata::{GroupKey, TenantId};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Descriptor, PartitionId, QueueId};
 
@@ -28,6 +28,8 @@ pub struct ConsumptionReport {
     pub queues: BTreeMap<QueueId, QueueConsumption>,
     /// The partitions whose leader responded.
     covered: BTreeSet<PartitionId>,
+    /// The storage members that did not respond, each with the groups of which it has a replica.
+    silent_members: BTreeMap<u64, BTreeSet<GroupKey>>,
 }
 
 impl ConsumptionReport {
@@ -37,12 +39,29 @@ impl ConsumptionReport {
             .visited()
             .all(|partition| self.covered.contains(&partition))
     }
+
+    /// Whether the nodes with a replica of a queue's partitions responded too. A former leader keeps what it has observed.
+    pub fn covers_replicas(&self, queue: &Descriptor) -> bool {
+        let has_replica = |groups: &BTreeSet<GroupKey>| {
+            queue
+                .visited()
+                .any(|partition| groups.contains(&GroupKey::Partition(partition)))
+        };
+        self.covers(queue) && !self.silent_members.values().any(has_replica)
+    }
+
+    /// Whether every storage member responded. Even one without a replica may have led a partition before.
+    pub fn covers_members(&self) -> bool {
+        self.silent_members.is_empty()
+    }
 }
 
 impl Node {
-    /// Asks every running node, because it may have led the partitions of these queues before.
+    /// Asks every storage member and running process, because it may have led the partitions of these queues before.
     pub async fn consumption(&self, queues: &[QueueId], with_consumers: bool) -> ConsumptionReport {
+        let members = self.storage_members();
         let mut nodes = self.running_processes();
+        nodes.extend(&members);
         nodes.insert(self.id());
         let mut by_leader: BTreeMap<u64, Vec<PartitionId>> =
             nodes.into_iter().map(|node| (node, Vec::new())).collect();
@@ -55,8 +74,14 @@ impl Node {
             .keys()
             .map(|node| self.consumption_on(*node, queues, with_consumers));
         let mut report = ConsumptionReport::default();
-        for (response, partitions) in join_all(requests).await.into_iter().zip(by_leader.values()) {
-            let Some(queues) = response else { continue };
+        for (response, (node, partitions)) in join_all(requests).await.into_iter().zip(&by_leader) {
+            let Some(queues) = response else {
+                if members.contains(node) {
+                    let groups = self.catalogue().replicas_on(*node).into_keys();
+                    report.silent_members.insert(*node, groups.collect());
+                }
+                continue;
+            };
             report.covered.extend(partitions);
             for queue in queues {
                 report
@@ -96,6 +121,15 @@ impl Node {
         };
         self.view().consumption.add(&[(queue, outcomes)].into());
         self.queue_reports().add_dead_letters(queue, count);
+    }
+
+    fn storage_members(&self) -> BTreeSet<u64> {
+        let cluster = self.catalogue().cluster();
+        let records = cluster.iter().flat_map(|cluster| &cluster.nodes);
+        records
+            .filter(|record| record.is_member() && record.storage)
+            .map(|record| record.node)
+            .collect()
     }
 
     async fn consumption_on(

@@ -43,7 +43,7 @@ async fn every_node_reports_a_late_delete_and_the_sessions_of_a_role_as_one_cons
         sleep(Duration::from_secs(3)).await;
         for node in &nodes {
             let report = node.consumption(&ids, true).await;
-            assert!(report.covers(&jobs.descriptor));
+            assert!(report.covers_replicas(&jobs.descriptor) && report.covers_members());
             let found = &report.queues[&ids[0]];
             assert_eq!(
                 (found.outcomes.redelivered, found.outcomes.late_deletes),
@@ -87,6 +87,12 @@ async fn every_node_reports_a_late_delete_and_the_sessions_of_a_role_as_one_cons
     sleep(Duration::from_secs(5)).await;
     let report = left[1].consumption(&ids, true).await;
     assert!(report.covers(&jobs.descriptor) && report.queues[&ids[0]].may_have_consumers);
+    // The former leader has the late delete.
+    for node in &left {
+        let report = node.consumption(&ids, true).await;
+        assert!(!report.covers_members());
+        assert!(!report.covers_replicas(&jobs.descriptor));
+    }
     // The new leader has now watched for five minutes.
     sleep(Duration::from_secs(300)).await;
     assert!(!left[1].consumption(&ids, true).await.queues[&ids[0]].may_have_consumers);

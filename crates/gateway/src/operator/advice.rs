@@ -102,7 +102,9 @@ impl<'a> Observations<'a> {
         let descriptor = &queue.descriptor;
         Assessment {
             advice,
-            complete: self.consumption.covers(descriptor) && self.numbers.covers(descriptor),
+            complete: self.consumption.covers(descriptor)
+                && self.consumption.covers_members()
+                && self.numbers.covers(descriptor),
         }
     }
 

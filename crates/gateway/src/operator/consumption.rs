@@ -34,7 +34,7 @@ pub(super) async fn describe(
         processing_p99_ms: outcomes.processing.percentile_ms(99),
         consumers: consumers.collect(),
         advice,
-        complete: report.covers(descriptor),
+        complete: report.covers_replicas(descriptor),
     })
 }
 

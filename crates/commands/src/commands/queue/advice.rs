@@ -17,7 +17,7 @@ use crate::output::note;
 pub struct AdviceByQueue(BTreeMap<(Option<String>, String), Vec<Advice>>);
 
 impl AdviceByQueue {
-    /// Covers at least the queues whose names start with `prefix`. Warns if a partition leader did not respond.
+    /// Covers at least the queues whose names start with `prefix`. Warns if a node did not respond.
     pub async fn read(overview: &mut Overview, prefix: &str) -> anyhow::Result<Self> {
         match overview {
             Overview::One(tenant) => Self::of_tenant(tenant, prefix).await,

@@ -19,7 +19,7 @@ pub async fn read(queues: &mut TenantQueues, queue: &str) -> Option<Consumption>
     let consumption = queues.operate(&request).await.inspect_err(warn).ok()?;
     if !consumption.complete {
         note(
-            "warning: a partition leader is unavailable or runs an older release, so recent counts and consumers may be missing",
+            "warning: a node that stores this queue is unavailable or runs an older release, so recent counts and consumers may be missing",
         );
     }
     Some(consumption)
