@@ -108,13 +108,14 @@ impl<'a> Observations<'a> {
         }
     }
 
-    /// A redrive or purge ends this advice. A consumer that keeps the dead-letter queue empty must not hide the failures.
+    /// Given while the dead-letter queue holds messages or has recent deletes. So a redrive or purge ends it, but a consumer
+    /// that keeps that queue empty does not hide the failures.
     fn on_dead_lettering(&self, queue: &QueueRecord) -> Option<Advice> {
         let outcomes = &self.recent(queue)?.outcomes;
         let target = self.dead_letter_queue(queue)?;
         let is_consumed = self
             .recent(&target)
-            .is_some_and(|recent| recent.may_have_consumers);
+            .is_some_and(|recent| recent.outcomes.processing.count() > 0);
         if self.messages(&target) == 0 && !is_consumed {
             return None;
         }

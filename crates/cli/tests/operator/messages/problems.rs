@@ -56,6 +56,8 @@ fn dead_letters_are_a_problem_of_both_queues_until_they_are_redriven() {
 
     server.ok("queue redrive failed --to healthy");
     assert_eq!(server.ok("queue list --problems -o name"), "");
+    assert_eq!(server.ok("receive failed --raw"), "");
+    assert_eq!(server.ok("queue list --problems -o name"), "");
 }
 
 #[test]
@@ -95,7 +97,9 @@ fn a_consumer_of_the_dead_letter_queue_does_not_hide_the_source() {
     let handle = receive_as(&server, "failed", "logger/1.0");
     let delete = json!({ "QueueUrl": "failed", "ReceiptHandle": handle });
     server.fill("DeleteMessage", [delete].into_iter());
-    assert_eq!(server.ok("queue list --problems -o name"), "orders");
+    // A leader reports its deletes a moment after the count has fallen.
+    let listed = server.wait_for("queue list --problems -o name", "orders");
+    assert_eq!(listed.shown, "orders\n");
 }
 
 #[test]
