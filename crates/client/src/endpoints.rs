@@ -66,6 +66,22 @@ mod tests {
     }
 
     #[test]
+    fn a_malformed_true_is_not_read_as_false() {
+        let endpoint = |value: &str| {
+            let config = format!("[default]\nignore_configured_endpoint_urls = {value}");
+            Profile::of_config(&config).endpoint("sqs", |_| None)
+        };
+        for value in ["true # comment", "\"true\""] {
+            let error = endpoint(value).unwrap_err().to_string();
+            assert!(
+                error.contains("in line 2 of config is malformed"),
+                "{error}"
+            );
+        }
+        assert!(endpoint("false # comment").is_ok());
+    }
+
+    #[test]
     fn a_missing_services_section_is_an_error() {
         let profile = Profile::of_config("[default]\nservices = typo");
         let error = profile.endpoint("sqs", |_| None).unwrap_err();

@@ -382,9 +382,11 @@ impl Profile {
         service: &str,
         variable: impl Fn(&str) -> Option<String>,
     ) -> anyhow::Result<Option<String>> {
-        let ignore = variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS")
-            .or_else(|| self.text("ignore_configured_endpoint_urls"));
-        if ignore.is_some_and(|value| value.eq_ignore_ascii_case("true")) {
+        let ignore = Setting::of_variable("AWS_IGNORE_CONFIGURED_ENDPOINT_URLS", &variable)
+            .or_else(|| self.setting("ignore_configured_endpoint_urls"));
+        if let Some(ignore) = ignore
+            && setting_form::is_true(&ignore.place, &ignore.value)?
+        {
             return Ok(None);
         }
         for name in [
@@ -436,15 +438,17 @@ impl Profile {
 
     /// A setting; `None` if it is empty.
     pub fn text(&self, key: &str) -> Option<String> {
-        self.settings
-            .get(key)
-            .map(|setting| setting.value.clone())
-            .filter(|value| !value.is_empty())
+        self.setting(key).map(|setting| setting.value)
     }
 
     /// The same, but fails if it is malformed.
     pub fn checked(&self, key: &str) -> anyhow::Result<Option<String>> {
         checked_setting(self.settings.get(key))
+    }
+
+    fn setting(&self, key: &str) -> Option<Setting> {
+        let setting = self.settings.get(key);
+        setting.filter(|setting| !setting.value.is_empty()).cloned()
     }
 }
 

@@ -21,10 +21,21 @@ pub(crate) struct ProfileFile {
 pub(crate) type Section = BTreeMap<String, Setting>;
 
 /// The value of a key.
+#[derive(Clone)]
 pub(crate) struct Setting {
     pub value: String,
     /// The key, file and line, for errors.
     pub place: String,
+}
+
+impl Setting {
+    /// A variable of this environment, if it is set.
+    pub fn of_variable(name: &str, environment: impl Fn(&str) -> Option<String>) -> Option<Self> {
+        Some(Self {
+            value: environment(name)?,
+            place: name.to_owned(),
+        })
+    }
 }
 
 impl ProfileFile {

@@ -20,6 +20,18 @@ pub(crate) fn check(place: &str, value: &str) -> anyhow::Result<()> {
     bail!("{place} is malformed: {advice}")
 }
 
+/// Reads a boolean. Fails for a malformed `true`, which would otherwise count as false.
+pub(crate) fn is_true(place: &str, value: &str) -> anyhow::Result<bool> {
+    let first_word = value.split_whitespace().next().unwrap_or_default();
+    if first_word
+        .trim_matches(['"', '\''])
+        .eq_ignore_ascii_case("true")
+    {
+        check(place, value)?;
+    }
+    Ok(value.eq_ignore_ascii_case("true"))
+}
+
 #[cfg(test)]
 mod tests {
     use super::check;
