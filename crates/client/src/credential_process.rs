@@ -91,19 +91,19 @@ fn parse(output: &[u8]) -> anyhow::Result<AccessKey> {
     ensure!(json["Version"] == 1, "the output must have \"Version\": 1");
     let optional = |name: &str| {
         let value = json[name].as_str().filter(|value| !value.is_empty());
-        if let Some(value) = value {
-            setting_form::check(&format!("{name} in the output"), value)?;
-        }
-        anyhow::Ok(value.map(str::to_owned))
+        value.map(str::to_owned)
     };
-    let required =
-        |name: &str| optional(name)?.with_context(|| format!("the output has no {name}"));
+    let required = |name: &str| optional(name).with_context(|| format!("the output has no {name}"));
     let mut key = AccessKey::new(
         required("AccessKeyId")?,
         required("SecretAccessKey")?,
-        optional("SessionToken")?,
+        optional("SessionToken"),
     );
-    if let Some(text) = optional("Expiration")? {
+    setting_form::check("AccessKeyId in the output", &key.id)?;
+    if let Some(token) = &key.session_token {
+        setting_form::check_header("SessionToken in the output", token)?;
+    }
+    if let Some(text) = optional("Expiration") {
         let time = DateTime::parse_from_rfc3339(&text).ok();
         let time = time.context("Expiration is not an RFC 3339 timestamp")?;
         let seconds = u64::try_from(time.timestamp()).unwrap_or_default();

@@ -69,16 +69,37 @@ pub fn credentials(
     let lookup = Lookup::new(server, profile, region, &variable);
     match (
         checked_variable("AWS_ACCESS_KEY_ID")?,
-        checked_variable("AWS_SECRET_ACCESS_KEY")?,
+        variable("AWS_SECRET_ACCESS_KEY"),
     ) {
         (Some(id), Some(secret)) => {
-            let key = AccessKey::new(id, secret, checked_variable("AWS_SESSION_TOKEN")?);
+            let token = session_token(Setting::of_variable("AWS_SESSION_TOKEN", variable))?;
+            let key = AccessKey::new(id, secret, token);
             lookup.fixed(key, "AWS_ACCESS_KEY_ID")
         }
         (None, None) => lookup.load(named.as_deref(), fallback),
         (Some(_), None) => bail!("AWS_ACCESS_KEY_ID is set without AWS_SECRET_ACCESS_KEY"),
         (None, Some(_)) => bail!("AWS_SECRET_ACCESS_KEY is set without AWS_ACCESS_KEY_ID"),
     }
+}
+
+/// The slips in those values of [`credentials`] that a server without access keys accepts all the same.
+pub fn warnings(profile: Option<&str>) -> Vec<String> {
+    let of_environment = |name: &str| Setting::of_variable(name, variable);
+    let profile = Profile::selected(profile).unwrap_or_default();
+    let settings = if variable("AWS_ACCESS_KEY_ID").is_some() {
+        Vec::from(["AWS_SECRET_ACCESS_KEY", "AWS_SESSION_TOKEN"].map(of_environment))
+    } else {
+        let keys = ["aws_secret_access_key", "aws_session_token", "role_arn"];
+        let mut settings = Vec::from(keys.map(|key| profile.setting(key)));
+        settings.push(of_environment("AWS_ROLE_ARN"));
+        settings
+    };
+    settings
+        .into_iter()
+        .flatten()
+        .filter_map(|setting| setting_form::check(&setting.place, &setting.value).err())
+        .map(|error| format!("warning: {error}"))
+        .collect()
 }
 
 /// The credentials of a profile, in `region` or else its own. The environment supplies only a missing region.
@@ -199,8 +220,8 @@ impl<'a> Lookup<'a> {
 
     /// The web identity of the environment, or else of the profile.
     fn identity(&self) -> anyhow::Result<Option<WebIdentity>> {
-        let of_profile = || self.identity_in(IDENTITY_SETTINGS, &|name| self.profile.checked(name));
-        let of_environment = |name: &str| checked(name, (self.variable)(name));
+        let of_profile = || self.identity_in(IDENTITY_SETTINGS, &|name| self.profile.setting(name));
+        let of_environment = |name: &str| Setting::of_variable(name, self.variable);
         match self.identity_in(IDENTITY_VARIABLES, &of_environment) {
             Ok(None) => of_profile(),
             Err(error) if error.is::<ForeignToken>() => of_profile()?.ok_or(error).map(Some),
@@ -211,9 +232,9 @@ impl<'a> Lookup<'a> {
     fn identity_in(
         &self,
         [file, role, session]: [&str; 3],
-        value: &dyn Fn(&str) -> anyhow::Result<Option<String>>,
+        setting: &dyn Fn(&str) -> Option<Setting>,
     ) -> anyhow::Result<Option<WebIdentity>> {
-        let Some(token_file) = value(file)? else {
+        let Some(token_file) = checked_setting(setting(file).as_ref())? else {
             return Ok(None);
         };
         self.check_region()?;
@@ -221,8 +242,10 @@ impl<'a> Lookup<'a> {
         let is_configured = configured.is_some();
         let sts_url = configured.unwrap_or_else(|| sts_beside(self.server.url, &self.region));
         let identity = WebIdentity {
-            role_arn: value(role)?.with_context(|| format!("{file} is set without {role}"))?,
-            session_name: value(session)?
+            role_arn: setting(role)
+                .with_context(|| format!("{file} is set without {role}"))?
+                .value,
+            session_name: checked_setting(setting(session).as_ref())?
                 .unwrap_or_else(|| format!("hikyaku-{:08x}", fastrand::u32(..))),
             token_file: token_file.into(),
             region: self.region.clone(),
@@ -318,6 +341,15 @@ fn checked_setting(setting: Option<&Setting>) -> anyhow::Result<Option<String>> 
         Some(setting) => checked(&setting.place, Some(setting.value.clone())),
         None => Ok(None),
     }
+}
+
+/// The value of a setting; fails if it cannot be sent as a session token.
+fn session_token(setting: Option<Setting>) -> anyhow::Result<Option<String>> {
+    let Some(setting) = setting else {
+        return Ok(None);
+    };
+    setting_form::check_header(&setting.place, &setting.value)?;
+    Ok(Some(setting.value))
 }
 
 /// Fails unless a value can be the access key id or the region of a signature.
@@ -419,13 +451,11 @@ impl Profile {
         let setting = |name: &str| self.text(name);
         // Keys next to a role belong to another identity: the one that assumes it.
         reject(&["role_arn"], setting)?;
-        let id = self.checked("aws_access_key_id")?;
-        if let Some((id, secret)) = id.zip(self.checked("aws_secret_access_key")?) {
-            return Ok(Some(AccessKey::new(
-                id,
-                secret,
-                self.checked("aws_session_token")?,
-            )));
+        if let Some(secret) = setting("aws_secret_access_key")
+            && let Some(id) = self.checked("aws_access_key_id")?
+        {
+            let token = session_token(self.setting("aws_session_token"))?;
+            return Ok(Some(AccessKey::new(id, secret, token)));
         }
         if let Some(command) = setting("credential_process") {
             return credential_process::run(&command)

@@ -2,7 +2,8 @@
 //!
 //! The value may be secret, so an error names only where it stands.
 
-use anyhow::bail;
+use anyhow::{bail, ensure};
+use http::HeaderValue;
 
 /// Fails if a value has a comment, quotes or stray characters, which a server would take as part of it.
 pub(crate) fn check(place: &str, value: &str) -> anyhow::Result<()> {
@@ -18,6 +19,15 @@ pub(crate) fn check(place: &str, value: &str) -> anyhow::Result<()> {
         return Ok(());
     };
     bail!("{place} is malformed: {advice}")
+}
+
+/// Fails only for a value that cannot be in a header. A server that accepts any credentials takes all others.
+pub(crate) fn check_header(place: &str, value: &str) -> anyhow::Result<()> {
+    ensure!(
+        HeaderValue::from_str(value).is_ok(),
+        "{place} is malformed: write the value without a line break or other control characters"
+    );
+    Ok(())
 }
 
 /// Reads a boolean. Fails for a malformed `true`, which would otherwise count as false.

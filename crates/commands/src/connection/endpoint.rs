@@ -18,6 +18,7 @@ use serde_json::{Value, json};
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
 use std::net::IpAddr;
+use std::sync::Once;
 use std::time::{Duration, SystemTime};
 use tonic::codegen::Bytes;
 
@@ -273,6 +274,13 @@ impl EndpointQueues {
 
 /// The credentials for an endpoint, and when they expire. A local server needs none.
 pub fn credentials(chosen: &Chosen, url: &str) -> anyhow::Result<Loaded> {
+    // A command may load them several times.
+    static WARN_ONCE: Once = Once::new();
+    WARN_ONCE.call_once(|| {
+        for warning in profile::warnings(chosen.profile.as_deref()) {
+            note(&warning);
+        }
+    });
     let fallback = match is_loopback(url) {
         true => Fallback::Placeholder(note),
         false => Fallback::Fail,

@@ -76,12 +76,7 @@ fn a_malformed_setting_is_named_with_its_line_and_the_expected_form() {
     for (setting, advice) in [
         ("aws_access_key_id = SECRET # ours", "a line of its own"),
         ("aws_access_key_id = SECRET/1", "only ASCII letters, digits"),
-        ("aws_secret_access_key = SECRET ; old", "a line of its own"),
-        ("aws_secret_access_key = \"SECRET\"", "without quotes"),
-        (
-            "aws_session_token = SECRET\t# for an hour",
-            "a line of its own",
-        ),
+        ("aws_session_token = SECRET\x01a", "control characters"),
         ("region = eu-west-1 # Ireland", "a line of its own"),
     ] {
         let (output, headers) = list(&format!("{key}\n{setting}"), "default");
@@ -100,8 +95,7 @@ fn a_malformed_variable_is_named_with_the_expected_form() {
             "SECRET 1",
             "only ASCII letters, digits",
         ),
-        ("AWS_SECRET_ACCESS_KEY", "hidden\n", "without a line break"),
-        ("AWS_SESSION_TOKEN", "'SECRET'", "without quotes"),
+        ("AWS_SESSION_TOKEN", "hidden\n", "without a line break"),
         ("AWS_REGION", "eu-west-1\r", "without a line break"),
     ] {
         let variables = [
@@ -112,5 +106,36 @@ fn a_malformed_variable_is_named_with_the_expected_form() {
         let output = run(&format!("queue list --endpoint-url {url}"), &variables);
         assert_exit(&output, 1, &[&format!("{name} is malformed"), advice]);
         assert!(!output.notes.contains(value.trim()));
+    }
+}
+
+#[test]
+fn a_secret_or_token_with_a_slip_is_used_with_a_warning() {
+    let key = "aws_access_key_id=a\naws_secret_access_key=SECRET";
+    for (setting, advice) in [
+        ("aws_secret_access_key = SECRET ; old", "a line of its own"),
+        ("aws_secret_access_key = \"SECRET\"", "without quotes"),
+        ("aws_session_token = SECRET\t# old", "a line of its own"),
+    ] {
+        let (output, headers) = list(&format!("{key}\n{setting}"), "default");
+        let name = setting.split(' ').next().unwrap();
+        let warning = format!("warning: {name} in line 4 of /");
+        assert_exit(&output, 0, &[&warning, advice]);
+        assert!(headers.contains("Credential=a/") && !output.notes.contains("SECRET"));
+    }
+
+    let (url, _requests) = endpoint(&[]);
+    for (name, value) in [
+        ("AWS_SECRET_ACCESS_KEY", "\"b\""),
+        ("AWS_SECRET_ACCESS_KEY", "b\n"),
+        ("AWS_SESSION_TOKEN", "\"\""),
+    ] {
+        let variables = [
+            ("AWS_ACCESS_KEY_ID", "a"),
+            ("AWS_SECRET_ACCESS_KEY", "b"),
+            (name, value),
+        ];
+        let output = run(&format!("queue list --endpoint-url {url}"), &variables);
+        assert_exit(&output, 0, &[&format!("warning: {name} is malformed")]);
     }
 }
