@@ -55,17 +55,14 @@ impl Route {
             }
             Self::UnknownTarget(target) => UnsupportedApi::of_signature(request, false)
                 .or_else(|| UnsupportedApi::of_unsigned_target(request, target)),
-            // The REST paths of services overlap: many have `/tags`.
-            Self::Rest(_) | Self::Unsupported(_) | Self::Unknown => {
+            Self::Unsupported(_) | Self::Unknown => UnsupportedApi::of_signature(request, false),
+            Self::Rest(_) if has_foreign_tags_path(request) => {
                 UnsupportedApi::of_signature(request, false)
             }
-            Self::Live
-            | Self::Ready
-            | Self::Health
-            | Self::Metrics
-            | Self::Reset
-            | Self::Certificate(_)
-            | Self::Json(_) => None,
+            Self::Rest(_) | Self::Live | Self::Ready | Self::Health | Self::Metrics => {
+                UnsupportedApi::of_overlapping_service(request)
+            }
+            Self::Reset | Self::Certificate(_) | Self::Json(_) => None,
         };
         unsupported.map_or(route, Self::Unsupported)
     }
@@ -124,6 +121,15 @@ impl Route {
         let starts_with_name = body.first().is_some_and(u8::is_ascii_alphabetic);
         (starts_with_name && is_form(request)).then(|| query_protocol(request))
     }
+}
+
+/// Whether the path is `/tags/ARN`, which many services have, with an ARN that is not the Scheduler's.
+fn has_foreign_tags_path(request: &Parts) -> bool {
+    let Some(arn) = request.uri.path().strip_prefix("/tags/") else {
+        return false;
+    };
+    let arn = arn.to_ascii_lowercase().replace("%3a", ":");
+    arn.split(':').nth(2) != Some("scheduler")
 }
 
 fn is_form(request: &Parts) -> bool {
@@ -214,6 +220,29 @@ mod tests {
         assert_eq!(route("HEAD", "/?Action=ListQueues", None), Route::Unknown);
         let form = Route::Query(Protocol::Query);
         assert_eq!(route("POST", "/livez", None), form);
+    }
+
+    #[test]
+    fn a_signing_name_takes_precedence_only_on_a_path_that_services_share() {
+        for (service, path, is_served) in [
+            ("127", "/schedules", true),
+            ("execute-api", "/schedule-groups/default", true),
+            ("execute-api", "/tags/arn%3Aaws%3Ascheduler%3Aa", true),
+            ("aps", "/metrics", true),
+            ("eks", "/tags/arn%3Aaws%3Aeks%3Aa", false),
+            ("databrew", "/schedules", false),
+            ("s3", "/schedules", false),
+            ("s3", "/metrics", false),
+            ("s3", "/health", false),
+        ] {
+            let signature = format!(
+                "AWS4-HMAC-SHA256 Credential=a/20260101/us-east-1/{service}/aws4_request, Signature=0"
+            );
+            let request = http::Request::get(path).header("Authorization", signature);
+            let route = Route::of(&request.body(()).unwrap().into_parts().0);
+            let is_rejected = matches!(route, Route::Unsupported(_));
+            assert_eq!(is_rejected, !is_served, "{service} {path}");
+        }
     }
 
     #[test]

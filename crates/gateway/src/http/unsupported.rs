@@ -64,6 +64,12 @@ impl UnsupportedApi {
         })
     }
 
+    /// The same for a request to a path that is served here. Any other signing name may be a tool's guess.
+    pub(crate) fn of_overlapping_service(request: &Parts) -> Option<Self> {
+        signed_service(request).filter(|name| services::has_overlapping_paths(name))?;
+        Self::of_signature(request, false)
+    }
+
     /// The service in an `X-Amz-Target` header, for the operations that SDKs do not sign, such as Cognito's.
     pub(crate) fn of_unsigned_target(request: &Parts, target: &str) -> Option<Self> {
         let (service, _) = target.rsplit_once('.')?;

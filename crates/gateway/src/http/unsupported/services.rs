@@ -48,6 +48,11 @@ pub(super) fn xml_encoding(signing_name: &str) -> Option<Encoding> {
     entry.map(|(_, encoding)| *encoding)
 }
 
+/// Whether a service has paths that are also served here: DataBrew has `/schedules`, and a bucket may have any name.
+pub(super) fn has_overlapping_paths(signing_name: &str) -> bool {
+    signing_name == "databrew" || xml_encoding(signing_name) == Some(Encoding::S3)
+}
+
 /// The message of the error. It names the service, and says what to do instead.
 pub(super) fn rejection(signing_name: &str) -> String {
     let (name, advice) = match signing_name {
