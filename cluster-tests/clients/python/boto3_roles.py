@@ -59,6 +59,12 @@ class Roles(DevSuite):
         self.assertGreater(response["Credentials"]["Expiration"].timestamp(), start + 43_000)
         self.refused("ValidationError", 400, sts.assume_role, RoleArn=ROLE, RoleSessionName="c i")
 
+    def test_a_role_may_be_in_any_partition(self):
+        sts = any_client("sts", self.endpoint)
+        for partition in ["aws-cn", "aws-us-gov"]:
+            response = sts.assume_role(RoleArn=ROLE.replace("aws", partition), RoleSessionName="ci")
+            self.assertTrue(response["Credentials"]["SessionToken"])
+
     def test_an_expiration_is_a_number_in_json(self):
         for action in ["AssumeRole", "AssumeRoleWithWebIdentity"]:
             form = {"Action": action, "RoleArn": ROLE, "RoleSessionName": "ci", "WebIdentityToken": "token"}

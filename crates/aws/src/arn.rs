@@ -66,6 +66,16 @@ impl RoleArn {
             name: name.to_owned(),
         })
     }
+
+    /// The same, but also in a partition such as `aws-cn` or `aws-us-gov`, which is dropped.
+    #[must_use]
+    pub fn parse_in_any_partition(text: &str) -> Option<Self> {
+        let (partition, rest) = text.strip_prefix("arn:")?.split_once(':')?;
+        if partition != "aws" && !partition.starts_with("aws-") {
+            return None;
+        }
+        Self::parse(&format!("arn:aws:{rest}"))
+    }
 }
 
 impl fmt::Display for RoleArn {

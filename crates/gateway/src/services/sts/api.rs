@@ -96,6 +96,9 @@ pub(super) struct AssumedRoleUser {
     pub(super) arn: String,
 }
 
+/// Parses the ARN of a role.
+pub(super) type RoleParser = fn(&str) -> Option<RoleArn>;
+
 /// An error of STS.
 #[derive(Debug, thiserror::Error)]
 #[error("{}: {message}", shape.name)]
@@ -114,7 +117,7 @@ impl Timestamp {
 }
 
 impl<'a> SessionRequest<'a> {
-    pub(super) fn parse(form: &'a Form<'_>) -> Result<Self, StsError> {
+    pub(super) fn parse(form: &'a Form<'_>, parse_role: RoleParser) -> Result<Self, StsError> {
         let role = Member("roleArn").required(form.get("RoleArn"))?;
         Member("roleArn").length(role, 20, 2048)?;
 
@@ -126,7 +129,7 @@ impl<'a> SessionRequest<'a> {
 
         let invalid_arn = "Request ARN is invalid: expected arn:aws:iam::TENANT_ID:role/NAME, with an id of 12 digits.";
         Ok(Self {
-            role: RoleArn::parse(role).ok_or_else(|| StsError::validation(invalid_arn))?,
+            role: parse_role(role).ok_or_else(|| StsError::validation(invalid_arn))?,
             name,
             duration_s: form
                 .get("DurationSeconds")
@@ -137,8 +140,8 @@ impl<'a> SessionRequest<'a> {
 }
 
 impl<'a> Exchange<'a> {
-    pub(super) fn parse(form: &'a Form<'_>) -> Result<Self, StsError> {
-        let session = SessionRequest::parse(form)?;
+    pub(super) fn parse(form: &'a Form<'_>, parse_role: RoleParser) -> Result<Self, StsError> {
+        let session = SessionRequest::parse(form, parse_role)?;
         let token = Member("webIdentityToken").required(form.get("WebIdentityToken"))?;
         // Not `Member::length`, whose error would repeat the token.
         let bound = match token.len() {

@@ -8,6 +8,7 @@ mod assume_role;
 mod decision;
 
 use hikyaku_aws::action::ApiAction;
+use hikyaku_aws::arn::RoleArn;
 use hikyaku_aws::policy::Principal;
 use hikyaku_aws::protocol::{Input, Protocol, Reply};
 use hikyaku_aws::sigv4::refusal::Refusal;
@@ -34,13 +35,18 @@ impl Service for Sts {
         let Input::Query(form) = input else {
             unreachable!("STS has only the Query protocol");
         };
+        // An application in another partition keeps its production settings in a test.
+        let parse_role = match context.access.accepts_anyone() {
+            true => RoleArn::parse_in_any_partition,
+            false => RoleArn::parse,
+        };
         match context.action {
             Action::GetCallerIdentity => Ok(Request::GetCallerIdentity),
             Action::AssumeRoleWithWebIdentity => {
-                Exchange::parse(form).map(Request::AssumeRoleWithWebIdentity)
+                Exchange::parse(form, parse_role).map(Request::AssumeRoleWithWebIdentity)
             }
             Action::AssumeRole if context.access.accepts_anyone() => {
-                SessionRequest::parse(form).map(Request::AssumeRole)
+                SessionRequest::parse(form, parse_role).map(Request::AssumeRole)
             }
             Action::AssumeRole => Err(StsError::assume_role_unsupported()),
         }
