@@ -159,7 +159,9 @@ fn a_tenants_token_lists_only_its_own_problems() {
     fs::write(path("own"), secret).unwrap();
 
     let list = "queue list --all-tenants --problems --no-headers --columns tenant_name";
-    server.wait_for(&with("admin", list), "acme\nglobex");
+    for tenant in ["acme", "globex"] {
+        server.wait_for(&with("admin", list), tenant);
+    }
     assert_eq!(server.ok(&with("own", list)), "acme");
 }
 
