@@ -54,7 +54,7 @@ impl Slice {
         now: u64,
     ) -> Option<LengthBound> {
         self.bound_against(share, message, now)
-            .filter(|_| self.len() != 0 && !self.is_standard_duplicate(message))
+            .filter(|_| self.length().messages > 0 && !self.is_standard_duplicate(message))
     }
 
     fn bound_against(
