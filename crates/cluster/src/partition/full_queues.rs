@@ -1,28 +1,34 @@
 //! The queues that have rejected copies for their length limit. The relays tell the leaders of the copies' partitions.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use hikyaku_queue::{Destination, PartitionId, QueueId};
+use hikyaku_queue::{Destination, Flow, PartitionId, QueueId, SubscriptionId};
 use hikyaku_tasks::Mutex;
 
 /// The outboxes that wait for a full queue, each with its own partition. A new leader finds them with its first deliveries.
 #[derive(Default)]
-pub struct FullQueues(Mutex<BTreeSet<(PartitionId, Destination)>>);
+pub struct FullQueues(Mutex<BTreeMap<(PartitionId, Destination), WaitingOutbox>>);
 
-/// Keeps an outbox among the [`FullQueues`] until it is dropped.
+/// What the relay knows of an outbox that waits for a full queue.
+pub struct WaitingOutbox {
+    /// The highest number that the queue has taken.
+    pub taken: u64,
+    /// The topics, buses and schedule groups whose copies wait. The copies of others pass the limit.
+    pub sources: BTreeSet<QueueId>,
+}
+
+/// Removes an outbox from the [`FullQueues`] when it is dropped.
 pub struct FullQueueMark<'a> {
     queues: &'a FullQueues,
     outbox: (PartitionId, Destination),
 }
 
 impl FullQueues {
-    /// Notes that an outbox of the partition `source` waits for room in its queue.
-    pub fn mark(&self, source: PartitionId, destination: Destination) -> FullQueueMark<'_> {
-        let outbox = (source, destination);
-        self.0.lock().insert(outbox);
+    /// The mark of an outbox in a partition. It has no effect until it is set.
+    pub fn mark(&self, partition: PartitionId, destination: Destination) -> FullQueueMark<'_> {
         FullQueueMark {
             queues: self,
-            outbox,
+            outbox: (partition, destination),
         }
     }
 
@@ -30,17 +36,40 @@ impl FullQueues {
         self.0.lock().is_empty()
     }
 
-    /// Whether an outbox of the partition `source` waits for any partition of the queue.
-    pub(crate) fn contains(&self, source: PartitionId, queue: QueueId) -> bool {
-        let outbox = |partition| {
-            let partition = PartitionId(partition);
-            (source, Destination { queue, partition })
+    /// The flows of one subscription in a partition that wait for a queue, each with the highest number that the queue has taken.
+    pub(crate) fn waiting_flows(
+        &self,
+        partition: PartitionId,
+        (source, subscription): (QueueId, SubscriptionId),
+        queue: QueueId,
+    ) -> Vec<(Flow, u64)> {
+        let outbox = |number| {
+            let destination = Destination {
+                queue,
+                partition: PartitionId(number),
+            };
+            (partition, destination)
         };
-        self.0
-            .lock()
+        let outboxes = self.0.lock();
+        outboxes
             .range(outbox(0)..=outbox(u32::MAX))
-            .next()
-            .is_some()
+            .filter(|(_, waiting)| waiting.sources.contains(&source))
+            .map(|((_, destination), waiting)| {
+                let flow = Flow {
+                    destination: *destination,
+                    source,
+                    subscription,
+                };
+                (flow, waiting.taken)
+            })
+            .collect()
+    }
+}
+
+impl FullQueueMark<'_> {
+    /// Notes that the outbox waits, or updates what is known of it.
+    pub fn set(&self, waiting: WaitingOutbox) {
+        self.queues.0.lock().insert(self.outbox, waiting);
     }
 }
 

@@ -121,6 +121,14 @@ impl Lane<'_> {
                 } else {
                     self.attempt_in_turn(destination, batch, |_| ()).await
                 };
+            if full_mark.is_none() && matches!(attempt, Err(Stall::QueueFull { .. })) {
+                let full_queues = self.node.full_queues();
+                full_mark = Some(full_queues.mark(self.source.partition(), destination));
+            }
+            // The mark stays after a success, or a publisher could refill the backlog whenever a consumer frees one place.
+            if let Some(mark) = &full_mark {
+                mark.set(self.waiting_outbox(destination));
+            }
             let stall = match attempt {
                 Ok(()) if items_max < DELIVERED_MAX => {
                     items_max *= 2;
@@ -130,10 +138,6 @@ impl Lane<'_> {
                 Ok(()) => return,
                 Err(stall @ Stall::QueueFull { inserted, .. }) => {
                     items_max = (inserted as usize).max(1);
-                    full_mark.get_or_insert_with(|| {
-                        let full_queues = self.node.full_queues();
-                        full_queues.mark(self.source.partition(), destination)
-                    });
                     if inserted > 0 {
                         backoff = BACKOFF;
                     }

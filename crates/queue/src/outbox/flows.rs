@@ -40,6 +40,10 @@ impl Flows {
         self.0.iter().map(|(flow, backlog)| (*flow, *backlog))
     }
 
+    pub fn get(&self, flow: Flow) -> Backlog {
+        self.0.get(&flow).copied().unwrap_or_default()
+    }
+
     /// The flows of one outbox.
     pub fn of_outbox(&self, destination: Destination) -> impl Iterator<Item = (Flow, Backlog)> {
         let first = Flow {

@@ -201,6 +201,10 @@ impl Outboxes {
         self.flows.iter()
     }
 
+    pub(crate) fn backlog_of(&self, flow: Flow) -> Backlog {
+        self.flows.get(flow)
+    }
+
     /// The flows that have items in one outbox, each with the number of its items.
     pub fn flows_to(&self, destination: Destination) -> impl Iterator<Item = (Flow, u64)> {
         let flows = self.flows.of_outbox(destination);

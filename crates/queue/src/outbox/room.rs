@@ -4,7 +4,6 @@ use super::Outboxes;
 use super::backlog_limit::{BacklogLimit, Room};
 use super::commands::{Publish, Route, Target};
 use super::statistics::Backlog;
-use crate::length_limit::{Length, LengthLimit};
 use crate::{QueueId, SubscriptionId};
 
 /// The most bytes that may wait for one subscription in one partition.
@@ -26,17 +25,6 @@ impl Outboxes {
             routes.any(|route| self.rejects((topic, subscriber.id), route, limit))
         });
         full.map(|subscriber| subscriber.id)
-    }
-
-    /// Whether as much waits for a queue from one subscription as that queue may hold.
-    pub fn backlog_reaches(
-        &self,
-        source: (QueueId, SubscriptionId),
-        queue: QueueId,
-        limit: LengthLimit,
-    ) -> bool {
-        let Backlog { messages, bytes } = self.flows.to_queue(source, queue);
-        limit.used_percent(Length { messages, bytes }) >= 100
     }
 
     pub(super) fn rejects(

@@ -36,14 +36,6 @@ impl Partition {
             .collect()
     }
 
-    /// Whether a subscription gets new messages through a replay that is running, instead of its backlog.
-    pub fn has_running_replay(&self, topic: QueueId, id: SubscriptionId) -> bool {
-        let replay = self
-            .option_state(topic)
-            .and_then(|state| state.replays.get(&id));
-        replay.is_some_and(|replay| replay.is_running())
-    }
-
     /// Whether any replay needs more steps.
     pub fn is_replaying(&self) -> bool {
         !self.agenda.replaying.is_empty()
@@ -97,7 +89,7 @@ impl Partition {
         (original.receive_count == 0 && remaining_ms > 0).then_some(remaining_ms)
     }
 
-    fn option_state(&self, queue: QueueId) -> Option<&OptionState> {
+    pub(super) fn option_state(&self, queue: QueueId) -> Option<&OptionState> {
         self.slice(queue)?.option_state.as_deref()
     }
 

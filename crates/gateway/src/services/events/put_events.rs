@@ -315,7 +315,8 @@ impl Rejection {
             (_, None) => "a target".to_owned(),
         };
         let remedies = format!(
-            "The backlog of {target} is full. Consume its messages, shorten its history, give the target a dead-letter queue with room, remove it, \
+            "The backlog of {target} is full. Consume its messages, shorten its history, raise any Hikyaku.MaxMessages or Hikyaku.MaxBytes of its queue, \
+             give the target a dead-letter queue with room, remove it, \
              or tag the bus with {ON_FULL_SUBSCRIBER}=Skip."
         );
         match quotas::own_storage_exceeded(call, full, call.tenant.id) {

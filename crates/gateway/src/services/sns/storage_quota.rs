@@ -104,7 +104,8 @@ pub(super) fn rejection(
         subscriber = format!("{subscriber} ({})", record.endpoint.as_str());
     }
     let remedies = format!(
-        "The backlog of the subscription {subscriber} is full. Consume its messages, shorten its history, give it a dead-letter queue with room, unsubscribe it, \
+        "The backlog of the subscription {subscriber} is full. Consume its messages, shorten its history, raise any Hikyaku.MaxMessages or Hikyaku.MaxBytes of its queue, \
+             give it a dead-letter queue with room, unsubscribe it, \
          or set {ON_FULL_SUBSCRIBER}=Skip on the topic."
     );
     match quotas::own_storage_exceeded(call, full, topic.tenant).map(SnsError::from) {

@@ -316,6 +316,36 @@ async fn a_replay_that_waits_for_a_full_queue_causes_no_log_entries() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn replayed_copies_that_wait_for_a_full_queue_do_not_displace_new_messages() {
+    let archive = Archive::start().await;
+    let fixture = &archive.fixture;
+    let start = archive.pause().await;
+    archive.publish(0..100).await;
+    let limit = json!({ "QueueUrl": QUEUE, "Attributes": { "Hikyaku.MaxMessages": "20" } });
+    fixture.operate(BOB, "SetQueueAttributes", limit).await;
+    let skip = json!({ "TopicArn": archive.topic, "AttributeName": "Hikyaku.OnFullSubscriber", "AttributeValue": "Skip" });
+    fixture.sns(ALICE, "SetTopicAttributes", skip).await;
+    let subscription = archive.subscribe().await;
+    archive
+        .replay(&subscription, json!({ "StartingPoint": start }))
+        .await;
+    sleep(Duration::from_secs(5)).await;
+    assert_eq!(archive.status(&subscription).await, "Completed");
+
+    archive.publish(100..110).await;
+
+    let mut found = Vec::new();
+    while found.len() < 110 {
+        found.extend(archive.take().await);
+    }
+    found.sort();
+    assert_eq!(
+        found,
+        Vec::from_iter((0..110).map(|number| (number, number < 100)))
+    );
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn of_two_replays_that_start_at_once_one_is_rejected() {
     let archive = Archive::start().await;
     let fixture = &archive.fixture;

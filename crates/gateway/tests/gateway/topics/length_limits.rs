@@ -204,7 +204,7 @@ async fn the_limit_holds_against_the_topic_of_another_tenant_that_skips() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn the_dead_letters_of_a_subscription_pass_the_limit() {
+async fn the_dead_letters_of_a_subscription_wait_for_the_limit_of_their_own_queue() {
     let (fixture, topic) = start(ALICE, BACKLOG_MESSAGES).await;
     let dead_letters = fixture.queue(ALICE, "dead", &topic).await;
     set(
@@ -221,10 +221,39 @@ async fn the_dead_letters_of_a_subscription_pass_the_limit() {
         .set(ALICE, &subscription, "RedrivePolicy", redrive.into())
         .await;
 
-    assert_eq!(publish_all(&fixture, &topic).await.len(), PUBLISHES);
-    let dead = length(&fixture, ALICE, "dead").await;
-    assert!(dead > 1);
-    assert_eq!(consume_all(&fixture, ALICE).await.len(), PUBLISHES - dead);
+    let mut acknowledged = publish_all(&fixture, &topic).await;
+    assert!(acknowledged.len() < PUBLISHES, "{acknowledged:?}");
+    assert_eq!(length(&fixture, ALICE, "dead").await, 1);
+
+    set(
+        &fixture,
+        ALICE,
+        "dead",
+        json!({ "Hikyaku.MaxMessages": "" }),
+    )
+    .await;
+    let consumed = consume_all(&fixture, ALICE).await;
+    acknowledged.retain(|body| !consumed.contains(body));
+    assert_eq!(fixture.drain(ALICE, "dead").await, acknowledged);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_burst_of_twice_the_limit_is_accepted_before_any_trim() {
+    let (fixture, topic) = start(ALICE, 1_000).await;
+    set(
+        &fixture,
+        ALICE,
+        "jobs",
+        json!({ "Hikyaku.MaxMessages": "20" }),
+    )
+    .await;
+    for number in 0..40 {
+        fixture
+            .publish(ALICE, &topic, &number.to_string())
+            .await
+            .unwrap();
+        sleep(Duration::from_millis(1)).await;
+    }
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

@@ -35,7 +35,8 @@ impl Model {
         let full = publish.subscribers.iter().find(|subscriber| {
             subscriber.routes.iter().any(|route| {
                 let overflow = route.overflow;
-                overflow.is_at_length_limit && !overflow.may_skip && route.dead_letter.is_none()
+                let may_divert = route.dead_letter.is_some() && !overflow.is_dead_letter_queue_full;
+                overflow.is_at_length_limit && !overflow.may_skip && !may_divert
             })
         });
         if let Some(subscriber) = full {
