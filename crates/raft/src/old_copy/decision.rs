@@ -86,6 +86,10 @@ impl Evidence<'_> {
             };
         }
         let is_led = self.others().any(|it| it.leads_without);
+        // A replica that was just opened has not yet published its voters, and its entries may be the only copy.
+        if !is_led && self.voters.is_empty() && self.here.last.is_some() {
+            return Decision::Wait;
+        }
         if is_led || self.voters.iter().all(|set| self.is_majority_whole(set)) {
             return Decision::Replace;
         }
@@ -307,6 +311,26 @@ mod tests {
         assert_eq!(decide(at(3, 90), &one, false), Decision::Wait);
         assert_eq!(decide(at(3, 90), &one, true), Decision::Current);
         assert_eq!(decide(at(3, 90), &[], true), Decision::Wait);
+    }
+
+    #[test]
+    fn a_stale_replica_keeps_its_entries_while_its_voters_are_unknown() {
+        let decide = |here| {
+            Evidence {
+                replica: 1,
+                here,
+                voters: &[],
+                nodes: &BTreeMap::new(),
+                asked: &BTreeSet::new(),
+                answers: &BTreeMap::new(),
+                reported_voters: &BTreeMap::new(),
+                waited: false,
+                is_stale: true,
+            }
+            .decide()
+        };
+        assert_eq!(decide(at(3, 90)), Decision::Wait);
+        assert_eq!(decide(Progress::default()), Decision::Replace);
     }
 
     #[test]
