@@ -31,8 +31,7 @@ pub use crate::jobs::{Job, JobLimits, Jobs, Step};
 pub use crate::limits::background::Background;
 use crate::node::Node;
 pub use crate::partition::{
-    DELIVERED_MAX, FullQueueMark, FullQueues, SENT_AT_BYTES, WaitingOutbox, Wakeups, copy_factor,
-    stamp, unstamp,
+    DELIVERED_MAX, FullQueueMark, FullQueues, SENT_AT_BYTES, Wakeups, copy_factor, stamp, unstamp,
 };
 pub use crate::ports::SampleCollector;
 pub use crate::router::Request;

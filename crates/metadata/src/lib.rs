@@ -141,6 +141,7 @@ pub use record::certificate::CertificateRecord;
 pub use record::cluster::{ClusterRecord, ClusterSettings};
 pub use record::event_source::{DEFAULT_SOURCE_NAME, SourceKind};
 pub use record::fingerprint::Fingerprint;
+pub use record::full_subscribers::ON_FULL_SUBSCRIBER_TAG;
 pub use record::grant::{GrantKey, GrantRecord, GrantVersion, Standing, digest_of_text};
 pub use record::hidden::QueueRole;
 pub use record::iam_role::{

@@ -1,21 +1,14 @@
 //! The queues that have rejected copies for their length limit. The relays tell the leaders of the copies' partitions.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use hikyaku_queue::{Destination, Flow, PartitionId, QueueId, SubscriptionId};
 use hikyaku_tasks::Mutex;
 
-/// The outboxes that wait for a full queue, each with its own partition. A new leader finds them with its first deliveries.
+/// The outboxes that wait for a full queue, by their own partition, each with the highest number that the queue has taken.
+/// A new leader finds them with its first deliveries.
 #[derive(Default)]
-pub struct FullQueues(Mutex<BTreeMap<(PartitionId, Destination), WaitingOutbox>>);
-
-/// What the relay knows of an outbox that waits for a full queue.
-pub struct WaitingOutbox {
-    /// The highest number that the queue has taken.
-    pub taken: u64,
-    /// The topics, buses and schedule groups whose copies wait. The copies of others pass the limit.
-    pub sources: BTreeSet<QueueId>,
-}
+pub struct FullQueues(Mutex<BTreeMap<(PartitionId, Destination), u64>>);
 
 /// Removes an outbox from the [`FullQueues`] when it is dropped.
 pub struct FullQueueMark<'a> {
@@ -53,23 +46,22 @@ impl FullQueues {
         let outboxes = self.0.lock();
         outboxes
             .range(outbox(0)..=outbox(u32::MAX))
-            .filter(|(_, waiting)| waiting.sources.contains(&source))
-            .map(|((_, destination), waiting)| {
+            .map(|((_, destination), taken)| {
                 let flow = Flow {
                     destination: *destination,
                     source,
                     subscription,
                 };
-                (flow, waiting.taken)
+                (flow, *taken)
             })
             .collect()
     }
 }
 
 impl FullQueueMark<'_> {
-    /// Notes that the outbox waits, or updates what is known of it.
-    pub fn set(&self, waiting: WaitingOutbox) {
-        self.queues.0.lock().insert(self.outbox, waiting);
+    /// Notes that the outbox waits, and the highest number that its queue has taken.
+    pub fn set(&self, taken: u64) {
+        self.queues.0.lock().insert(self.outbox, taken);
     }
 }
 

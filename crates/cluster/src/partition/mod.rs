@@ -44,7 +44,7 @@ pub use batch::{SENT_AT_BYTES, stamp, unstamp, without_digest};
 pub use call::{Answered, SubmitError, is_probe};
 pub use charges::{StorageCharge, copy_factor};
 pub use expirations::Expirations;
-pub use full_queues::{FullQueueMark, FullQueues, WaitingOutbox};
+pub use full_queues::{FullQueueMark, FullQueues};
 pub use handle::up_to;
 pub use handle::{Delivered, NoRoom, PartitionHandle};
 pub use largest_groups::LargestGroups;

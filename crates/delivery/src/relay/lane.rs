@@ -127,7 +127,11 @@ impl Lane<'_> {
             }
             // The mark stays after a success, or a publisher could refill the backlog whenever a consumer frees one place.
             if let Some(mark) = &full_mark {
-                mark.set(self.waiting_outbox(destination));
+                mark.set(
+                    self.relays
+                        .of(self.source.partition())
+                        .taken_by(destination),
+                );
             }
             let stall = match attempt {
                 Ok(()) if items_max < DELIVERED_MAX => {

@@ -6,7 +6,7 @@ use hikyaku_aws::arn::AccountId;
 use hikyaku_aws::error::AwsError;
 use hikyaku_cluster::{ControlUnavailable, Node};
 use hikyaku_metadata::AttributeError;
-use hikyaku_metadata::QueueRole;
+use hikyaku_metadata::ON_FULL_SUBSCRIBER_TAG;
 use hikyaku_metadata::{Attributes, Feature, QueueRecord, SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::{DeduplicationScope, ExtensionTag, QueueOptions};
 use hikyaku_sns::archive::{self, ARCHIVE_POLICY};
@@ -16,15 +16,13 @@ use hikyaku_sns::endpoint::Protocol;
 use hikyaku_sns::message::TopicFacts;
 use hikyaku_sns::subscription_attributes::SubscriptionAttributes;
 use hikyaku_sns::topic_attributes::check_on_full_subscriber;
-use hikyaku_sns::topic_attributes::{ON_FULL_SUBSCRIBER, SKIP, SPREAD, STORED, TopicAttributes};
+use hikyaku_sns::topic_attributes::{ON_FULL_SUBSCRIBER, SPREAD, STORED, TopicAttributes};
 use hikyaku_sqs::queue_attributes::option_tags::near_miss;
 
 use crate::webhooks::endpoint::redacted;
 
 /// The number of the tag of the first attribute in a topic's descriptor.
 const FIRST_TAG: u8 = 16;
-
-const ON_FULL_SUBSCRIBER_TAG: ExtensionTag = ExtensionTag::new(Feature::FullSubscribers, 64);
 
 fn tags() -> impl Iterator<Item = (&'static str, ExtensionTag)> {
     let numbered = STORED.into_iter().zip(FIRST_TAG..);
@@ -75,20 +73,9 @@ pub fn to_metadata(change: &TopicAttributes) -> Attributes {
     attributes
 }
 
-/// Whether a topic or bus accepts a message although a subscriber is full. A topic's attribute overrides its tag.
+/// [`QueueRecord::skips_full_subscribers`] at the cluster's format level.
 pub fn skips_full_subscribers(node: &Node, source: &QueueRecord) -> bool {
-    let tag = || source.tags.get(ON_FULL_SUBSCRIBER).map(String::as_str);
-    source
-        .descriptor
-        .extensions
-        .text(ON_FULL_SUBSCRIBER_TAG)
-        .or_else(tag)
-        == Some(SKIP)
-        && source.role() != QueueRole::ScheduleGroup
-        && node
-            .catalogue()
-            .formats()
-            .supports(Feature::FullSubscribers)
+    source.skips_full_subscribers(node.catalogue().formats())
 }
 
 /// Checks the tag that sets `Hikyaku.OnFullSubscriber`, if it is among these. `invalid` makes the service's error from a message.

@@ -6,6 +6,7 @@ pub(crate) mod cluster;
 pub(crate) mod event_source;
 pub(crate) mod fingerprint;
 pub(crate) mod flow_control;
+pub(crate) mod full_subscribers;
 pub(crate) mod grant;
 pub(crate) mod hidden;
 pub(crate) mod iam_role;

@@ -4,6 +4,7 @@ use super::Partition;
 use crate::ids::PackedName;
 use crate::length_limit::{Length, LengthLimit};
 use crate::outbox::Item;
+use crate::outbox::commands::Purpose;
 use crate::outbox::flows::Flow;
 use crate::outbox::statistics::Backlog;
 
@@ -41,24 +42,17 @@ impl Partition {
             return Backlog::default();
         }
         let is_from_archive = |item: &Item| {
-            replay.is_some_and(|replay| PackedName::from_name(item.body()) <= Some(replay.cursor))
+            item.purpose == Purpose::Replay
+                || replay
+                    .is_some_and(|replay| PackedName::from_name(item.body()) <= Some(replay.cursor))
         };
         let mut waiting = self.outboxes.backlog_of(flow);
-        for item in self
-            .outboxes
-            .items_after(flow.destination, 0)
+        let items = self.outboxes.items_after(flow.destination, 0);
+        let uncounted = items
             .take(READ_ITEMS_MAX)
-        {
-            let is_taken = item.number <= taken;
-            if item.flow(flow.destination) != flow {
-                if is_taken || replay.is_some() {
-                    continue;
-                }
-                break;
-            }
-            if !is_taken && !is_from_archive(item) {
-                break;
-            }
+            .filter(|item| item.flow(flow.destination) == flow)
+            .take_while(|item| item.number <= taken || is_from_archive(item));
+        for item in uncounted {
             waiting.remove(item.size_bytes);
         }
         waiting

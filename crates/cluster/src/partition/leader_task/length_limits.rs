@@ -56,11 +56,14 @@ impl LeaderTask {
             if flows.is_empty() {
                 return false;
             }
-            let Some(record) = self.view.catalogue.get(queue) else {
+            let catalogue = &self.view.catalogue;
+            let Some((source, record)) = catalogue.get(route.source.0).zip(catalogue.get(queue))
+            else {
                 return false;
             };
-            // Another tenant's source may have stopped skipping since the relay looked. A limit must not stop that source.
-            if !may_skip && record.tenant != self.owner_of(route.source.0) {
+            // A limit must not let a subscriber stop the source of another tenant. Such copies pass the limit.
+            let is_skippable = may_skip && source.skips_full_subscribers(catalogue.formats());
+            if source.tenant != record.tenant && !is_skippable {
                 return false;
             }
             let limit = record.options().length;

@@ -5,7 +5,6 @@
 
 use std::collections::BTreeSet;
 
-use hikyaku_cluster::extension::WaitingOutbox;
 use hikyaku_metadata::QueueRecord;
 use hikyaku_queue::{Destination, Flow};
 
@@ -32,26 +31,6 @@ impl Lane<'_> {
         let exempt_through = self.last_exempt(queue, to, last);
         for rendered in batch {
             rendered.message.options.ignores_length_limit = rendered.item.number <= exempt_through;
-        }
-    }
-
-    /// What the partition's leader needs in order to bound the backlogs of an outbox whose queue is full.
-    pub(super) fn waiting_outbox(self, to: Destination) -> WaitingOutbox {
-        let flows: Vec<_> = self
-            .source
-            .with_outboxes(|outboxes| outboxes.flows_to(to).collect());
-        let queue = self.node.catalogue().get(to.queue);
-        let sources = flows
-            .iter()
-            .filter(|(flow, _)| {
-                queue
-                    .as_ref()
-                    .is_some_and(|queue| !self.must_not_wait(flow, queue))
-            })
-            .map(|(flow, _)| flow.source);
-        WaitingOutbox {
-            taken: self.relays.of(self.source.partition()).taken_by(to),
-            sources: sources.collect(),
         }
     }
 

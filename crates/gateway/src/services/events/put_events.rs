@@ -315,7 +315,7 @@ impl Rejection {
             (_, None) => "a target".to_owned(),
         };
         let remedies = format!(
-            "The backlog of {target} is full. Consume its messages, shorten its history, raise any Hikyaku.MaxMessages or Hikyaku.MaxBytes of its queue, \
+            "The backlog of {target} is full. Consume its messages, shorten its history, raise any Hikyaku.MaxMessages or Hikyaku.MaxBytes of its queue or dead-letter queue, \
              give the target a dead-letter queue with room, remove it, \
              or tag the bus with {ON_FULL_SUBSCRIBER}=Skip."
         );

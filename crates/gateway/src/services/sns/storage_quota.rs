@@ -104,7 +104,7 @@ pub(super) fn rejection(
         subscriber = format!("{subscriber} ({})", record.endpoint.as_str());
     }
     let remedies = format!(
-        "The backlog of the subscription {subscriber} is full. Consume its messages, shorten its history, raise any Hikyaku.MaxMessages or Hikyaku.MaxBytes of its queue, \
+        "The backlog of the subscription {subscriber} is full. Consume its messages, shorten its history, raise any Hikyaku.MaxMessages or Hikyaku.MaxBytes of its queue or dead-letter queue, \
              give it a dead-letter queue with room, unsubscribe it, \
          or set {ON_FULL_SUBSCRIBER}=Skip on the topic."
     );

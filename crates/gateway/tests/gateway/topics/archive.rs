@@ -331,6 +331,9 @@ async fn replayed_copies_that_wait_for_a_full_queue_do_not_displace_new_messages
         .await;
     sleep(Duration::from_secs(5)).await;
     assert_eq!(archive.status(&subscription).await, "Completed");
+    fixture
+        .set(BOB, &subscription, "ReplayPolicy", json!({}))
+        .await;
 
     archive.publish(100..110).await;
 

@@ -7,7 +7,7 @@ use hikyaku_metadata::Limit;
 use serde_json::{Value, json};
 use tokio::time::sleep;
 
-use super::fixture::Fixture;
+use super::fixture::{Fixture, open_to_all};
 use crate::signers::{ALICE, BOB, Signer, act};
 use crate::tenant_isolation::arn_of;
 
@@ -235,6 +235,27 @@ async fn the_dead_letters_of_a_subscription_wait_for_the_limit_of_their_own_queu
     let consumed = consume_all(&fixture, ALICE).await;
     acknowledged.retain(|body| !consumed.contains(body));
     assert_eq!(fixture.drain(ALICE, "dead").await, acknowledged);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_further_topic_is_bounded_from_its_first_copy_for_a_full_queue() {
+    let (fixture, topic) = start(ALICE, 1_000).await;
+    publish_all(&fixture, &topic).await;
+    let queue = arn_of(ALICE, "jobs");
+    set(&fixture, ALICE, "jobs", open_to_all("sqs:SendMessage")).await;
+
+    // Enough topics that one shares the outbox of the first.
+    let mut accepted = Vec::new();
+    for name in (0..8).map(|number| format!("further-{number}")) {
+        let further = fixture.topic(ALICE, &name).await;
+        fixture.subscribe(ALICE, &further, &queue).await;
+        let mut count = 0;
+        for _ in 0..PUBLISHES {
+            count += usize::from(fixture.publish(ALICE, &further, "m").await.is_ok());
+        }
+        accepted.push(count);
+    }
+    assert!(accepted.iter().all(|count| *count <= 6), "{accepted:?}");
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
