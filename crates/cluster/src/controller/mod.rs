@@ -33,6 +33,7 @@ use pending_calls::PendingCalls;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Between two steps of unfinished housekeeping, the leader pauses for as long as the last step took, within these bounds.
+/// Every replica applies each step, so steps without a pause would delay the requests of all tenants.
 const HOUSEKEEPING_PAUSE_MIN: Duration = Duration::from_millis(5);
 const HOUSEKEEPING_PAUSE_MAX: Duration = Duration::from_millis(100);
 

@@ -38,6 +38,7 @@ const TICK: Duration = Duration::from_millis(100);
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// The most messages that a partition moves for one command.
+/// The partition's other queues wait while a command is applied.
 const STEP: usize = 100;
 
 /// A step has one command for each such part of a commit's duration. A fast disk therefore keeps short entries.

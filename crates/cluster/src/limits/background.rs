@@ -34,6 +34,7 @@ const ACTIVITY_LIFETIME: Duration = Duration::from_secs(5);
 const COPIES_PER_THREAD: u32 = 5_000;
 
 /// Slow, because the report of a delay takes up to a second. A halved share recovers in 3 s.
+/// At the highest rate, a share doubles in half a second.
 const SHARE_GROWTH: Growth = Growth {
     acceleration: 0.15,
     rate_max: 1.5,
@@ -41,6 +42,7 @@ const SHARE_GROWTH: Growth = Growth {
 };
 
 /// Beside a steady tenant, a share exceeds the harmless value by at most a sixth before the report of the delay arrives.
+/// It then takes about 5 s to double.
 const CAUTIOUS_GROWTH: Growth = Growth {
     rate_max: 0.15,
     ..SHARE_GROWTH

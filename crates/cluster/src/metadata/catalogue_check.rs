@@ -16,6 +16,7 @@ use super::redaction::shorten_ids;
 use crate::health::ConditionKind;
 
 /// How often the copy is confirmed.
+/// Several checks fit into the time for which a confirmation holds, so one that an election delays does no harm.
 pub const CHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// How long a confirmation holds. Longer than an election; a revoked key may work that long on an isolated node.

@@ -69,7 +69,7 @@ const SWEEP_INTERVAL: Duration = Duration::from_mins(1);
 /// How long commands of the leader itself may be under way, in log time.
 const OWN_BUDGET_MS: u64 = 20_000;
 
-/// The state from which a partition gets no new queues, in bytes: all its queues pause while a checkpoint is encoded.
+/// The state from which a partition gets no new queues, in bytes: every checkpoint and snapshot encodes all of it.
 const CROWDED_STATE_BYTES: usize = 64 << 20;
 
 /// Limits of one hosted partition, and of the probes sent to partitions.

@@ -14,6 +14,7 @@ const ENTRIES_IN_FLIGHT: usize = 4;
 /// While commits are slow, one entry may be in flight for each such part of a commit's duration, up to a limit. With fast
 /// commits, more entries would only wait for a processor, ahead of the commands of quiet tenants.
 const ENTRY_INTERVAL: Duration = Duration::from_millis(4);
+/// That limit. A new command waits behind all entries in flight, whatever its tenant's weight.
 const ENTRIES_IN_FLIGHT_MAX: u32 = 12;
 
 /// Entries in flight behind which a small one always waits. While one entry is being written and another waits for

@@ -43,6 +43,8 @@ pub(super) struct ReplayJob {
 
 impl Job for ReplayJob {
     const NAME: &'static str = "replay";
+    /// Large steps keep a replay fast while commits are slow. At the smallest share they are small, because other
+    /// tenants' commands may have to wait for them.
     const LIMITS: JobLimits = JobLimits {
         items: 2_000,
         contended_items: 128,

@@ -14,6 +14,7 @@ use tokio::sync::watch;
 use tokio::time::{Instant, timeout_at};
 
 /// How long the first job of a group waits at most.
+/// It bounds the latency that a publish pays for sharing a log entry and a flush.
 const WAIT_MAX: Duration = Duration::from_millis(10);
 
 /// The lines of the tenants that have unfinished jobs.

@@ -29,6 +29,7 @@ use crate::topics::render::outgoing;
 use crate::trace::{Post, PostSpan};
 
 /// An endpoint whose latest attempt took this long counts as slow.
+/// Its requests are then confined to a part of the tenant's share, which leaves room for healthy endpoints.
 const SLOW_ATTEMPT: Duration = Duration::from_secs(5);
 
 /// The pause after the cluster failed to respond.

@@ -10,6 +10,7 @@ use crate::reply::{Outcome, Reply};
 use crate::slice::option_state::OptionState;
 
 /// A replay pauses while this many of its messages, or bytes, have not reached their queue.
+/// A replay would otherwise copy a whole history into outboxes, which are in every replica's memory.
 const WAITING_MAX: u64 = 4_000;
 const WAITING_BYTES_MAX: u64 = 64 << 20;
 

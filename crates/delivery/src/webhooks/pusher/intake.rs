@@ -22,6 +22,7 @@ use crate::webhooks::budget::Slot;
 use crate::webhooks::claim::{Claim, Class};
 
 /// The requests of one subscription at a time.
+/// It bounds the load on one endpoint, and what one subscription holds of the node's budget of requests.
 const REQUESTS_MAX: usize = 32;
 
 /// The most messages that a buffer hands out for one receive.
@@ -37,6 +38,7 @@ const PROBE_WAIT: Duration = Duration::from_secs(20);
 const EMPTY_PAUSE: Duration = Duration::from_millis(20);
 
 /// Longer than a request with authentication, and its dead letter, can take; in ms.
+/// A request that a failover or a restart interrupts is repeated after this time.
 const VISIBILITY_TIMEOUT_MS: u64 = 60_000;
 
 /// How far a throttled pusher may catch up, so that the time of its receives does not lower the rate.

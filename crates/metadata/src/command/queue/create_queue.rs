@@ -28,6 +28,8 @@ const DEFAULT_VISIBILITY_TIMEOUT_MS: u64 = 30_000;
 const DEFAULT_RETENTION_MS: u64 = 345_600_000;
 
 /// Sources that get the home partition of their dead-letter queue.
+/// Further ones are placed like any queue. A backend with one dead-letter queue for all its queues would otherwise have
+/// them all on one partition, and so on one leader.
 const SOURCES_AT_HOME: usize = 8;
 
 /// Creates a queue on its home partition, or on more if its kind or its owner asks for it.
