@@ -2,7 +2,11 @@
 
 use super::{Page, manual};
 
-const ABOUT_UPGRADES: [&str; 2] = ["docs/upgrading.md", "docs/formats.md"];
+const ABOUT_UPGRADES: [&str; 3] = [
+    "docs/upgrading.md",
+    "docs/upgrade-notes.md",
+    "docs/formats.md",
+];
 
 /// The runs of digits and dots, without a sentence's full stop. An address is one run, so it matches no version.
 fn numbers(line: &str) -> impl Iterator<Item = &str> {
@@ -33,7 +37,7 @@ fn only_pages_about_upgrades_name_earlier_releases() {
     }
     assert!(
         findings.is_empty(),
-        "move these remarks to docs/upgrading.md:\n{}",
+        "move these remarks to docs/upgrade-notes.md:\n{}",
         findings.join("\n")
     );
 }
