@@ -30,6 +30,7 @@ const METADATA_WRITE_SLOTS: u64 = 2 * SLOT;
 pub const REQUEST_SLOTS_MAX: u64 = 16;
 
 /// Beside nearly idle tenants, so many requests share a slot. Entries and writes are then as large as without a window.
+/// The smallest window then admits about 200 small requests per runtime thread, and it grows while they cause no queue.
 pub const WIDE_FACTOR: u32 = 16;
 
 /// The most slots that one request occupies beside nearly idle tenants.
