@@ -3,9 +3,9 @@
 //! Log time is the main clock of the state machines: every log entry carries it, in milliseconds.
 //! Visibility, delay, deduplication and retention are decided by it. It is time that has passed, and nothing
 //! else: it advances with the leader's own clock, which counts the machine's sleep, and no wall clock moves
-//! it. A follower remembers the last log time it heard, and when, so its estimate is at most the leader's, and a
-//! failover can set log time behind by the latency between nodes. A new leader starts
-//! from its own estimate and those of its followers. Where they differ by more than
+//! it. A follower remembers the last log time it heard, and when, so its estimate is at most the leader's. A
+//! failover can therefore delay log time by the latency between nodes. A new leader starts from its own
+//! estimate and those of its followers. Where they differ by more than
 //! [`AGREED_US`], it takes the lower median, so that no single machine's clock moves log time.
 //!
 //! After a stop of the whole cluster no node has heard a log time. It then goes on from what the replicas

@@ -61,7 +61,6 @@ pub struct LogConfig {
     /// The largest entry (head and bodies, encoded), in bytes. A larger one is refused.
     pub max_entry_bytes: u64,
     /// At most so many bytes are written before one fdatasync (one operation always fits).
-    /// Every operation waits for its whole batch, so this bounds the time of one flush.
     pub max_batch_bytes: u64,
     /// Bytes of entries that may stay unpurged on the node before groups are asked for a
     /// checkpoint; what a follower that was away can still catch up from. At most a quarter of the volume.

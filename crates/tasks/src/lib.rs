@@ -29,8 +29,6 @@ pub use ready_tasks::after_ready_tasks;
 pub use when_woken::when_woken;
 
 /// The pause before a restart doubles between these bounds. A task that has outlasted the longest begins with the shortest.
-/// A single panic so interrupts its task only briefly, and a task that keeps panicking floods neither the CPU nor the
-/// log.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
 const PAUSE_MAX: Duration = Duration::from_secs(5);
 

@@ -17,7 +17,6 @@ use tokio::time::Instant;
 const OUTCOME_LIMIT: Duration = Duration::from_secs(15);
 
 /// The pauses after failed transfers.
-/// They grow long because a slow disk stays slow, and each attempt leaves a group without a leader for a second or two.
 const BACKOFF: Backoff = Backoff::new(Duration::from_secs(15), Duration::from_secs(3_600));
 
 /// The pause after a disk has stalled.

@@ -21,7 +21,6 @@ pub const DELIVERED_MAX: usize = 128;
 const COMMAND_BYTES: usize = 4 << 10;
 
 /// Most bytes of bodies in one entry. A single command always fits.
-/// Every command waits until its whole entry is replicated, so large bodies must not make an entry grow without bound.
 pub const BODY_BYTES_MAX: usize = 1 << 20;
 
 /// Bytes before the caller's part of a stored body: the time of day of its send, in ms since the epoch, big

@@ -15,7 +15,6 @@ use hikyaku_queue::{
 use crate::Delivery;
 
 /// About the most bytes of bodies in one page.
-/// It bounds the memory of a step, whatever the size of the messages.
 const PAGE_BYTES: usize = 2 << 20;
 
 /// How far an effective time can be from the wall clocks, in ms.

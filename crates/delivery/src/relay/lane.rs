@@ -26,7 +26,7 @@ use crate::Delivery;
 use crate::topics::render::QUEUE_MESSAGE;
 
 /// The most bytes in an ordinary batch; a single item always fits.
-/// It is an eighth of the destination's window, so that the batches of several lanes are in progress at once.
+/// It is an eighth of the destination's window, which all lanes to that partition share.
 const BATCH_BYTES_MAX: usize = 512 << 10;
 
 /// What an item takes besides its message, at most: an envelope, and its part of the command.

@@ -22,7 +22,6 @@ use crate::cpu_bound;
 const SLICE: Duration = Duration::from_millis(3);
 
 /// From this share of background work on, a tenant gets all slots and does not pause.
-/// A share stays below it only while it is new, or while other tenants are delayed and so need the CPU.
 const FULL_SHARE: f64 = 2.0;
 
 /// Below the full share, a job pauses between slices for this part of the last one's time. Threads that wake

@@ -7,7 +7,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, SemaphorePermit};
 use super::cpu_slots::TenantSlots;
 
 /// The memory of parsed JSON for each of its bytes, at worst.
-/// A job waits for that much before it parses, because a small request could otherwise exceed the memory for bodies.
+/// A job waits for that much before it parses.
 pub const PARSED_BYTES: usize = 48;
 
 /// Less memory than this is like that of the request's connection, and is not counted.

@@ -14,8 +14,7 @@ use super::request_stream::{RequestStream, StreamSettings};
 use super::stats::{StreamCounters, TransportStats};
 
 /// Entries on their way to one peer and not answered, bytes. A group may have [`GROUP_BYTES`] of them;
-/// a request without room waits, first come first served. It bounds the memory that a slow peer holds, and
-/// leaves room for other groups beside one that has reached its own limit.
+/// a request without room waits, first come first served.
 ///
 /// [`GROUP_BYTES`]: crate::consensus::pipeline::GROUP_BYTES
 pub const PEER_BYTES: usize = 32 << 20;

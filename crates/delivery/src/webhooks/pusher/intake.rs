@@ -22,7 +22,6 @@ use crate::webhooks::budget::Slot;
 use crate::webhooks::claim::{Claim, Class};
 
 /// The requests of one subscription at a time.
-/// It bounds the load on one endpoint, and what one subscription holds of the node's budget of requests.
 const REQUESTS_MAX: usize = 32;
 
 /// The most messages that a buffer hands out for one receive.

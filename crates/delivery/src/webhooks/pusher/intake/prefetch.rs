@@ -22,7 +22,7 @@ const ORDINARY_RECEIVES: usize = REQUESTS_MAX.div_ceil(BATCH);
 const WINDOW_MAX: usize = 48;
 
 /// The longest time that a prefetched message waits for a request.
-/// Its receive is then undone, because it counts as an attempt and its visibility timeout is running.
+/// Its receive is then undone, because it would count as an attempt.
 const HOLD_MAX: Duration = Duration::from_secs(1);
 
 /// The least memory that is reserved for a receive, in bytes.
