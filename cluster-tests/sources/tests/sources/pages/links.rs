@@ -70,13 +70,15 @@ fn links_lead_to_files_and_headings() {
 }
 
 #[test]
-fn the_readme_lists_every_page() {
-    let readme = Page::read("README.md");
-    let listed: Vec<PathBuf> = links(&readme).map(PathBuf::from).collect();
+fn the_index_lists_every_page() {
+    let index = Page::read("docs/README.md");
+    let listed: Vec<PathBuf> = links(&index)
+        .map(|link| resolved(&index.path, link))
+        .collect();
     for page in docs() {
         assert!(
-            listed.contains(&page.path),
-            "README.md does not list {}",
+            page.path == index.path || listed.contains(&page.path),
+            "docs/README.md does not list {}",
             page.path.display()
         );
     }
