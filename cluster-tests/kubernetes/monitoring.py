@@ -338,8 +338,9 @@ def check_accidents(release: Release) -> None:
     expect("a dead letter is counted", counts, [4, 3, 3, 1])
     release.expect("its alerts", release.alerts, ACCIDENTS)
     advice = [advice["Text"] for advice in release.cli("queue", "show", "jobs")["Consumption"]["Advice"]]
-    assert advice[0].startswith("100 % of messages take longer than the 1 s timeout; p99 is "), advice
-    assert advice[1].startswith("its dead-letter queue failed keeps messages for 60 min, less than its own 4 days"), (
+    assert advice[0].startswith("1 of 4 recent messages moved to its dead-letter queue failed"), advice
+    assert advice[1].startswith("100 % of messages take longer than the 1 s timeout; p99 is "), advice
+    assert advice[2].startswith("its dead-letter queue failed keeps messages for 60 min, less than its own 4 days"), (
         advice
     )
     # They last for longer than this test.
