@@ -145,7 +145,7 @@ impl Evidence<'_> {
         };
         let is_majority =
             |set: &BTreeSet<u64>| 2 * set.iter().filter(is_consistent).count() > set.len();
-        if self.voters.iter().all(is_majority) {
+        if !self.voters.is_empty() && self.voters.iter().all(is_majority) {
             return Some(false);
         }
         (was_diverged || self.waited).then_some(true)
@@ -331,6 +331,22 @@ mod tests {
         };
         assert_eq!(decide(at(3, 90)), Decision::Wait);
         assert_eq!(decide(Progress::default()), Decision::Replace);
+    }
+
+    #[test]
+    fn a_divergence_is_not_revoked_while_the_voters_are_unknown() {
+        let evidence = Evidence {
+            replica: 1,
+            here: at(3, 90),
+            voters: &[],
+            nodes: &BTreeMap::new(),
+            asked: &BTreeSet::new(),
+            answers: &BTreeMap::new(),
+            reported_voters: &BTreeMap::new(),
+            waited: false,
+            is_stale: false,
+        };
+        assert_eq!(evidence.has_diverged(true), Some(true));
     }
 
     #[test]
