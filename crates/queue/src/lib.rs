@@ -89,6 +89,7 @@ pub use outbox::statistics::{DeliveryCounts, StatisticsPage, SubscriptionStatus}
 pub use outbox::{Item, Outboxes};
 pub use partition::Partition;
 pub use partition::unreadable::BodyUse;
+pub use partition::waiting_copies::WaitingCopies;
 pub use replay::{ReplayItem, ReplayOrder, ReplayPage, ReplayProgress, ReplayState, ReplayStep};
 pub use reply::{
     ChangeVisibilityError, DeadLetterMove, DeleteError, Deletion, Delivery, Effects, ExpiryReason,

@@ -123,6 +123,8 @@ pub struct Outboxes {
     forwarded: SharedMap<u64, Forwarded>,
     topics: BTreeMap<QueueId, TopicStatistics>,
     flows: Flows,
+    /// The part of `flows` that has [`Purpose::Replay`].
+    replayed_flows: Flows,
     /// The totals for the estimate of memory.
     item_count: usize,
     subscription_count: usize,
@@ -201,8 +203,14 @@ impl Outboxes {
         self.flows.iter()
     }
 
-    pub(crate) fn backlog_of(&self, flow: Flow) -> Backlog {
-        self.flows.get(flow)
+    /// The items of a flow, without those of [`Purpose::Replay`].
+    pub(crate) fn backlog_without_replayed(&self, flow: Flow) -> Backlog {
+        let all = self.flows.get(flow);
+        let replayed = self.replayed_flows.get(flow);
+        Backlog {
+            messages: all.messages - replayed.messages,
+            bytes: all.bytes - replayed.bytes,
+        }
     }
 
     /// The flows that have items in one outbox, each with the number of its items.
@@ -440,6 +448,9 @@ impl Outboxes {
         let topic = self.topics.entry(item.topic).or_default();
         topic.backlog.add(item.size_bytes);
         self.flows.add(item.flow(to), item.size_bytes);
+        if item.purpose == Purpose::Replay {
+            self.replayed_flows.add(item.flow(to), item.size_bytes);
+        }
     }
 
     /// Removes the first item of an outbox if its number is at most `through`.
@@ -464,6 +475,9 @@ impl Outboxes {
         let topic = self.topics.entry(item.topic).or_default();
         topic.backlog.remove(item.size_bytes);
         self.flows.remove(item.flow(to), item.size_bytes);
+        if item.purpose == Purpose::Replay {
+            self.replayed_flows.remove(item.flow(to), item.size_bytes);
+        }
     }
 
     /// Removes the waiting copies of a queue's replays, and returns how many there were.

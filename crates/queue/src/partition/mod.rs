@@ -33,7 +33,7 @@ mod topics;
 mod transfers;
 mod turns;
 pub mod unreadable;
-mod waiting_copies;
+pub(crate) mod waiting_copies;
 
 use std::collections::{BTreeMap, BTreeSet};
 

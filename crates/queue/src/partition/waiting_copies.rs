@@ -1,60 +1,98 @@
 //! Compares the copies that wait for a full queue with that queue's length limit.
 
+use std::collections::BTreeMap;
+
 use super::Partition;
 use crate::ids::PackedName;
 use crate::length_limit::{Length, LengthLimit};
 use crate::outbox::Item;
-use crate::outbox::commands::Purpose;
+use crate::outbox::commands::{Destination, Purpose};
 use crate::outbox::flows::Flow;
 use crate::outbox::statistics::Backlog;
+use crate::slice::replay::Replay;
 
-/// The most items of an outbox that one comparison reads. It is more than a replay appends before it pauses.
-const READ_ITEMS_MAX: usize = 20_000;
+/// The most items that are read at the front of an outbox. It is more than a replay appends before it pauses.
+const FRONT_ITEMS_MAX: usize = 20_000;
+
+/// The comparisons for one publish or batch of events, which can have thousands of routes. It reads each outbox at most once.
+///
+/// Two kinds of items do not count. Items that the queue has taken stay only until the next trim. Copies from an archive are
+/// bounded by their replay, and must not displace new messages.
+#[derive(Default)]
+pub struct WaitingCopies {
+    /// The results of [`Partition::uncounted_front`].
+    fronts: BTreeMap<Destination, BTreeMap<Flow, Backlog>>,
+}
+
+impl WaitingCopies {
+    /// Whether as much waits in the flows of one subscription as their queue may hold. Each flow comes with the highest
+    /// number that the queue has taken from its outbox.
+    pub fn reach(
+        &mut self,
+        partition: &Partition,
+        flows: &[(Flow, u64)],
+        limit: LengthLimit,
+    ) -> bool {
+        let mut length = Length {
+            messages: 0,
+            bytes: 0,
+        };
+        for (flow, _) in flows {
+            // New messages do not enter the backlog of such a subscription.
+            if partition
+                .replay_of(*flow)
+                .is_some_and(|replay| !replay.is_live())
+            {
+                return false;
+            }
+            let backlog = partition.outboxes.backlog_without_replayed(*flow);
+            length.messages += backlog.messages;
+            length.bytes += backlog.bytes;
+        }
+        if limit.used_percent(length) < 100 {
+            return false;
+        }
+        for (flow, taken) in flows {
+            let front = self.fronts.entry(flow.destination);
+            let front =
+                front.or_insert_with(|| partition.uncounted_front(flow.destination, *taken));
+            let uncounted = front.get(flow).copied().unwrap_or_default();
+            // A trim may have removed these items since they were read.
+            length.messages = length.messages.saturating_sub(uncounted.messages);
+            length.bytes = length.bytes.saturating_sub(uncounted.bytes);
+        }
+        limit.used_percent(length) >= 100
+    }
+}
 
 impl Partition {
-    /// Whether as much waits in the flows of one subscription as their queue may hold.
-    ///
-    /// Each flow comes with the highest number that the queue has taken, because taken items stay until the next trim.
-    /// Copies from an archive do not count: their replay bounds them, and they must not displace new messages.
-    pub fn waiting_copies_reach(&self, flows: &[(Flow, u64)], limit: LengthLimit) -> bool {
-        let reaches = |backlog_of: &dyn Fn(Flow, u64) -> Backlog| {
-            let mut length = Length {
-                messages: 0,
-                bytes: 0,
-            };
-            for (flow, taken) in flows {
-                let backlog = backlog_of(*flow, *taken);
-                length.messages += backlog.messages;
-                length.bytes += backlog.bytes;
-            }
-            limit.used_percent(length) >= 100
-        };
-        // The first comparison reads no items.
-        reaches(&|flow, _| self.outboxes.backlog_of(flow))
-            && reaches(&|flow, taken| self.waiting_publishes(flow, taken))
+    fn replay_of(&self, flow: Flow) -> Option<&Replay> {
+        self.option_state(flow.source)?
+            .replays
+            .get(&flow.subscription)
     }
 
-    fn waiting_publishes(&self, flow: Flow, taken: u64) -> Backlog {
-        let state = self.option_state(flow.source);
-        let replay = state.and_then(|state| state.replays.get(&flow.subscription));
-        // New messages do not enter the backlog of such a subscription.
-        if replay.is_some_and(|replay| !replay.is_live()) {
-            return Backlog::default();
-        }
+    /// The items at the front of an outbox that its queue has taken, or that a replay had withheld.
+    fn uncounted_front(&self, destination: Destination, taken: u64) -> BTreeMap<Flow, Backlog> {
         let is_from_archive = |item: &Item| {
             item.purpose == Purpose::Replay
-                || replay
+                || self
+                    .replay_of(item.flow(destination))
                     .is_some_and(|replay| PackedName::from_name(item.body()) <= Some(replay.cursor))
         };
-        let mut waiting = self.outboxes.backlog_of(flow);
-        let items = self.outboxes.items_after(flow.destination, 0);
-        let uncounted = items
-            .take(READ_ITEMS_MAX)
-            .filter(|item| item.flow(flow.destination) == flow)
-            .take_while(|item| item.number <= taken || is_from_archive(item));
-        for item in uncounted {
-            waiting.remove(item.size_bytes);
+        let items = self
+            .outboxes
+            .items_after(destination, 0)
+            .take(FRONT_ITEMS_MAX)
+            .take_while(|item| item.number <= taken || is_from_archive(item))
+            .filter(|item| item.purpose != Purpose::Replay);
+        let mut front = BTreeMap::<Flow, Backlog>::new();
+        for item in items {
+            front
+                .entry(item.flow(destination))
+                .or_default()
+                .add(item.size_bytes);
         }
-        waiting
+        front
     }
 }
