@@ -3,12 +3,16 @@
 //! The planner in `hikyaku-metadata` decides what moves. Each move is in the replicated state before it
 //! begins, and its steps are confirmed there, so that the next leader continues it. The voters of a group are
 //! changed by the group's own leader, which is only asked to.
+//!
+//! The planner counts a node as alive for some seconds after it has died, and a move that needs a dead node waits for a minute.
+//! So a move begins only if the nodes that it needs respond once more. Otherwise it is left to a later plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::{
     AbandonMove, Command, FormatLevel, GroupKey, Metadata, NodeState, Observed, PlacementLimits,
@@ -35,6 +39,9 @@ const CHANGE_LIMIT: Duration = Duration::from_secs(20);
 
 /// How long the transfer of a leadership may take.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(2);
+
+/// How long a node that a move needs may take to respond: as long as for the responses that keep it alive.
+const RESPONSE_LIMIT: Duration = Duration::from_secs(3);
 
 /// Runs on every node with a replica of the metadata, and acts only on the leader.
 #[derive(Clone)]
@@ -105,11 +112,45 @@ impl ReplicaBalancer {
                 .filter(|silent_ms| **silent_ms <= self.limits.alive_within_ms);
             transfers.observe_stalls(&stalled, running.count());
             seen.failed_to_lead = nodes.filter(|node| !transfers.allows(*node)).collect();
-            plan(metadata, &seen, &self.limits)
+            let steps = plan(metadata, &seen, &self.limits).into_iter();
+            Vec::from_iter(steps.map(|step| (step, self.needed_nodes(step, metadata, &seen))))
         });
-        for step in planned.unwrap_or_default() {
+        let checks = planned
+            .into_iter()
+            .flatten()
+            .map(|(step, nodes)| async move { self.all_respond(nodes).await.then_some(step) });
+        for step in join_all(checks).await.into_iter().flatten() {
             self.execute_step(step, transfers).await;
         }
+    }
+
+    /// The nodes that a planned move relies on: its target, and the nodes that count as alive and keep their replicas.
+    fn needed_nodes(&self, step: Step, metadata: &Metadata, seen: &Observed) -> Vec<u64> {
+        let Step::Move {
+            group,
+            add_on,
+            remove,
+            ..
+        } = step
+        else {
+            return Vec::new();
+        };
+        metadata.groups()[&group]
+            .members
+            .iter()
+            .filter(|(replica, _)| Some(**replica) != remove)
+            .map(|(_, member)| member.node)
+            .filter(|node| seen.is_alive(*node, &self.limits))
+            .chain(add_on)
+            .collect()
+    }
+
+    async fn all_respond(&self, nodes: Vec<u64>) -> bool {
+        let queries = nodes.into_iter().map(|node| {
+            let request = wire::WatchRequest::default();
+            self.dissemination.query(node, request, RESPONSE_LIMIT)
+        });
+        join_all(queries).await.iter().all(Option::is_some)
     }
 
     /// The groups with a move under way.

@@ -5,18 +5,25 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hikyaku_cluster::Node;
-use hikyaku_metadata::{Command, GroupKey, JoinNodeError, NodeState, Reply, Role, SetNodeState};
+use hikyaku_metadata::{
+    Command, GroupKey, JoinNodeError, NodeState, Reply, Role, SetNodeState, SetReplication,
+};
 use hikyaku_proto::node as wire;
 use hikyaku_queue::PartitionId;
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{NodeBuilder, Wires, address};
 use hikyaku_test_support::wait::Wait;
+use tokio::time::{Instant, sleep};
 
+use super::failover::metadata_leader;
 use super::support::{Expect, bodies, cluster, disks, lose, lose_all, message, queue, send, up_to};
 
 /// How long moves may take, in the test's time.
 const TIME_LIMIT: Duration = Duration::from_secs(600);
 const MOVES: Wait = Wait::for_secs(TIME_LIMIT.as_secs()).every_ms(200);
+
+/// Longer than a dead node counts as alive, and shorter than a move waits for one.
+const WITHOUT_STUCK_MOVE: Duration = Duration::from_secs(40);
 
 pub async fn join(wires: &Wires, node: u64, disk: &Arc<SimDisk>) -> Arc<Node> {
     NodeBuilder::member(wires, node, disk)
@@ -226,8 +233,53 @@ async fn a_node_that_missed_a_move_forms_a_quorum_with_the_new_replica() {
     lose_all(&wires, nodes).await;
 
     let back = join(&wires, 1, &disks[0]).await;
-    tokio::time::sleep(Duration::from_secs(30)).await;
+    sleep(Duration::from_secs(30)).await;
     assert!(back.is_ready());
     queue(&back, "later", false).await;
     assert_eq!(bodies(&back.received(&orders, up_to(10)).await), [1]);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_drain_does_not_wait_for_a_target_that_has_just_died() {
+    // The planner prefers one of them.
+    for dead in [4, 5] {
+        let wires = Wires::default();
+        let mut nodes = cluster(&wires, &disks()).await;
+        for node in [4, 5] {
+            nodes.push(join(&wires, node, &Arc::new(SimDisk::new(node))).await);
+        }
+        wait_until_spread(&nodes[0], 5).await;
+        let drained = metadata_leader(&nodes) % 3 + 1;
+        lose(&wires, nodes.remove(dead - 1)).await;
+
+        let started = Instant::now();
+        set_state(&nodes[0], drained, NodeState::Draining).await;
+        wait_until_placed(&nodes[0], "drained", |groups| {
+            groups.iter().all(|nodes| !nodes.contains(&drained))
+        })
+        .await;
+        let took = started.elapsed();
+        assert!(took < WITHOUT_STUCK_MOVE, "without node {dead}: {took:?}");
+        lose_all(&wires, nodes).await;
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_lower_replication_removes_the_replicas_of_a_node_that_has_just_died() {
+    // The planner prefers to remove the replica of one follower.
+    for follower in 0..2 {
+        let wires = Wires::default();
+        let mut nodes = cluster(&wires, &disks()).await;
+        sleep(Duration::from_secs(5)).await;
+        let dead = (metadata_leader(&nodes) + follower) % 3;
+        lose(&wires, nodes.remove(usize::try_from(dead).expect("small"))).await;
+
+        let started = Instant::now();
+        let lower = Command::SetReplication(SetReplication { replication: 2 });
+        nodes[0].control().execute(lower).await.expect("answered");
+        wait_until_on(&nodes[0], nodes.iter().map(|node| node.id())).await;
+        let took = started.elapsed();
+        assert!(took < WITHOUT_STUCK_MOVE, "follower {follower}: {took:?}");
+        lose_all(&wires, nodes).await;
+    }
 }

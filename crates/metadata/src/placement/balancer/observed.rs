@@ -62,7 +62,8 @@ impl Default for PlacementLimits {
 }
 
 impl Observed {
-    pub(crate) fn is_alive(&self, node: u64, limits: &PlacementLimits) -> bool {
+    /// Whether a node was heard within [`PlacementLimits::alive_within_ms`].
+    pub fn is_alive(&self, node: u64, limits: &PlacementLimits) -> bool {
         let silent = self.silent_ms.get(&node);
         silent.is_some_and(|ms| *ms <= limits.alive_within_ms)
     }
