@@ -5,14 +5,14 @@
 
 mod group_members;
 pub mod handovers;
-mod pending_calls;
+mod independent_calls;
 pub mod reconciler;
 pub mod redrive;
 pub mod replica_balancer;
 pub mod spread_balancer;
 mod transfer_backoff;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -22,12 +22,12 @@ use hikyaku_metadata::{
 };
 use hikyaku_queue::{Descriptor, Operation, PartitionId, QueueId, Reply};
 use hikyaku_raft::{Group, Leadership, until_tick};
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
 use crate::metadata::cluster_view::ClusterView;
 use crate::router::{CallError, Request};
 use crate::state_machines::MetadataMachine;
-use pending_calls::PendingCalls;
+use independent_calls::run_independently;
 
 /// How often the duties are checked when nothing has changed.
 const INTERVAL: Duration = Duration::from_secs(1);
@@ -37,14 +37,14 @@ const INTERVAL: Duration = Duration::from_secs(1);
 const HOUSEKEEPING_PAUSE_MIN: Duration = Duration::from_millis(5);
 const HOUSEKEEPING_PAUSE_MAX: Duration = Duration::from_millis(100);
 
-/// Descriptors that are delivered at once.
-const DELIVERIES_AT_ONCE: usize = 16;
-
-/// How many of them may be for one partition.
-const DELIVERIES_PER_PARTITION: usize = 16;
+/// The most descriptors that are delivered to one partition at once, and the most queues that it is asked about.
+const CALLS_PER_PARTITION: usize = 16;
 
 /// The number of the first key that seals receipt handles.
 const FIRST_HANDLE_KEY: u32 = 1;
+
+/// Identifies the delivery of a queue's descriptor to a partition.
+type DeliveryKey = (PartitionId, QueueId);
 
 /// The cluster to found, if there is none yet.
 #[derive(Clone)]
@@ -67,8 +67,6 @@ pub struct Controller {
     pub group: Group<MetadataMachine>,
     pub view: Arc<ClusterView>,
     pub new_cluster: NewCluster,
-    pub deliveries: Arc<PendingCalls>,
-    pub emptiness_checks: Arc<PendingCalls>,
 }
 
 impl Controller {
@@ -77,7 +75,6 @@ impl Controller {
         // A predecessor may have failed while it served.
         self.view.control.set_serving(false);
         let mut leadership = self.group.watch_leadership();
-        let mut applied = self.group.watch_applied();
         let mut serving = None;
         loop {
             let now: Leadership = *leadership.borrow_and_update();
@@ -97,41 +94,37 @@ impl Controller {
                 self.view.control.set_serving(true);
                 tracing::info!(term = now.term, "became metadata leader");
             }
-            applied.borrow_and_update();
-            self.deliveries.drop_abandoned();
-            self.emptiness_checks.drop_abandoned();
-            let work = async {
-                if serving.is_some() {
-                    self.found_cluster().await;
-                    self.deliver_descriptors().await;
-                    self.release_drained().await;
-                    self.housekeep().await;
-                }
-            };
             // Work that is cut off here is found again in the replicated state.
             tokio::select! {
-                () = work => {}
+                biased;
                 changed = leadership.changed() => {
                     if changed.is_err() {
                         return;
                     }
-                    leadership.mark_changed();
-                    continue;
                 }
+                () = self.lead(), if serving.is_some() => return,
             }
-            tokio::select! {
-                changed = leadership.changed() => {
-                    if changed.is_err() {
-                        return;
-                    }
-                    leadership.mark_changed();
-                }
-                changed = applied.changed() => {
-                    if changed.is_err() {
-                        return;
-                    }
-                }
-                () = tokio::time::sleep(until_tick(INTERVAL)) => {}
+        }
+    }
+
+    /// Performs all duties, until it is dropped or the replica is closed.
+    async fn lead(&self) {
+        tokio::join!(
+            self.maintain_metadata(),
+            run_independently(&self.group, |busy| self.due_deliveries(busy)),
+            run_independently(&self.group, |busy| self.due_releases(busy)),
+        );
+    }
+
+    /// Performs the duties that need no partition.
+    async fn maintain_metadata(&self) {
+        let mut applied = self.group.watch_applied();
+        loop {
+            applied.borrow_and_update();
+            self.found_cluster().await;
+            self.housekeep().await;
+            if let Ok(Err(_)) = timeout(until_tick(INTERVAL), applied.changed()).await {
+                return;
             }
         }
     }
@@ -172,24 +165,27 @@ impl Controller {
         }
     }
 
-    async fn deliver_descriptors(&self) {
-        let pending = self.group.with_machine(|machine| {
-            let mut taken: BTreeMap<PartitionId, usize> = BTreeMap::new();
-            let mut pending = Vec::new();
+    /// The deliveries of descriptors that can start beside the `busy` ones.
+    fn due_deliveries<'a>(
+        &'a self,
+        busy: &BTreeSet<DeliveryKey>,
+    ) -> Vec<(DeliveryKey, impl Future<Output = ()> + use<'a>)> {
+        let mut counts: BTreeMap<PartitionId, usize> = BTreeMap::new();
+        for (partition, _) in busy {
+            *counts.entry(*partition).or_default() += 1;
+        }
+        self.group.with_machine(|machine| {
+            let mut due = Vec::new();
             for (descriptor, partition) in machine.0.pending_deliveries() {
-                let taken = taken.entry(partition).or_default();
-                if *taken < DELIVERIES_PER_PARTITION {
-                    *taken += 1;
-                    pending.push((descriptor.clone(), partition));
+                let key = (partition, descriptor.id);
+                let count = counts.entry(partition).or_default();
+                if *count < CALLS_PER_PARTITION && !busy.contains(&key) {
+                    *count += 1;
+                    due.push((key, self.deliver_one(descriptor.clone(), partition)));
                 }
             }
-            pending
-        });
-        futures_util::stream::iter(pending)
-            .map(|(descriptor, partition)| self.deliver_one(descriptor, partition))
-            .buffer_unordered(DELIVERIES_AT_ONCE)
-            .collect::<()>()
-            .await;
+            due
+        })
     }
 
     async fn deliver_one(&self, descriptor: Descriptor, partition: PartitionId) {
@@ -198,10 +194,7 @@ impl Controller {
             descriptor_version: version,
             ..Request::new(partition, queue, Operation::PutDescriptor(descriptor))
         };
-        let Some(result) = self.deliveries.advance(&self.view.router, request).await else {
-            return;
-        };
-        match result {
+        match self.view.router.call(&request).await {
             // A deleted queue needs no descriptor.
             Ok(_) | Err(CallError::QueueGone) => {
                 let delivered = DescriptorDelivered {
@@ -223,16 +216,31 @@ impl Controller {
         }
     }
 
-    /// Releases partitions that queues have left and that are empty.
-    async fn release_drained(&self) {
-        let draining = self.group.with_machine(|machine| {
-            let draining = machine.0.draining();
-            let named = draining.map(|(descriptor, at)| (descriptor.id, descriptor.version, at));
-            named.collect::<Vec<_>>()
+    /// For each partition but the `busy` ones, a pass over the queues that have left it.
+    fn due_releases<'a>(
+        &'a self,
+        busy: &BTreeSet<PartitionId>,
+    ) -> Vec<(PartitionId, impl Future<Output = ()> + use<'a>)> {
+        let mut draining: BTreeMap<PartitionId, Vec<(QueueId, u64)>> = BTreeMap::new();
+        self.group.with_machine(|machine| {
+            for (descriptor, partition) in machine.0.draining() {
+                if !busy.contains(&partition) {
+                    let queues = draining.entry(partition).or_default();
+                    queues.push((descriptor.id, descriptor.version));
+                }
+            }
         });
-        futures_util::stream::iter(draining)
-            .map(|(queue, version, partition)| self.release_if_empty(queue, version, partition))
-            .buffer_unordered(DELIVERIES_AT_ONCE)
+        draining
+            .into_iter()
+            .map(|(partition, queues)| (partition, self.release_drained(partition, queues)))
+            .collect()
+    }
+
+    /// Releases a partition from those queues that have nothing left in it. Each queue comes with its descriptor's version.
+    async fn release_drained(&self, partition: PartitionId, queues: Vec<(QueueId, u64)>) {
+        futures_util::stream::iter(queues)
+            .map(|(queue, version)| self.release_if_empty(queue, version, partition))
+            .buffer_unordered(CALLS_PER_PARTITION)
             .collect::<()>()
             .await;
     }
@@ -247,12 +255,8 @@ impl Controller {
             descriptor_version: version,
             ..Request::new(partition, queue, Operation::AskEmpty)
         };
-        let asked = self
-            .emptiness_checks
-            .advance(&self.view.router, request)
-            .await;
-        let empty = Reply::Emptiness { empty: true };
-        if asked == Some(Ok(empty)) {
+        let asked = self.view.router.call(&request).await;
+        if asked.is_ok_and(|routed| routed.reply == Reply::Emptiness { empty: true }) {
             let emptied = PartitionEmptied {
                 queue,
                 version,

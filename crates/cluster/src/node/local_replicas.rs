@@ -437,8 +437,6 @@ impl LocalReplicas {
             group: group.clone(),
             view: Arc::clone(&self.view),
             new_cluster,
-            deliveries: Arc::default(),
-            emptiness_checks: Arc::default(),
         };
         let catalogue = (Arc::clone(&self.view.catalogue), group.clone());
         let balancer = ReplicaBalancer {

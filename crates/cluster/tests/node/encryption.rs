@@ -41,7 +41,7 @@ pub struct Service {
     serial: AtomicU8,
     is_down: AtomicBool,
     calls: AtomicU32,
-    delay_seconds: AtomicU8,
+    pub delay_seconds: AtomicU8,
 }
 
 impl Service {

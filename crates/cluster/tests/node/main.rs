@@ -39,6 +39,7 @@ mod single_node;
 mod slow_disks;
 mod spread;
 mod stale_volumes;
+mod stalled_tenants;
 mod storage_quota;
 mod support;
 mod tenant_limits;

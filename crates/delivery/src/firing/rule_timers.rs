@@ -2,6 +2,8 @@
 //!
 //! Timers are read first, then the rules behind a barrier, and each change requires the version that was read. So a slow
 //! or former leader never replaces a timer with an older one. A timer that differs from its rule does not fire.
+//!
+//! Each bus has its own job, so a slow bus delays no other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,57 +13,47 @@ use crate::Delivery;
 use crate::StoredTimer;
 use bytes::Bytes;
 use futures_util::future::join_all;
-use futures_util::{StreamExt, stream};
 
-use hikyaku_metadata::{QueueRecord, RuleRecord, RuleSchedule, SourceKind};
-use hikyaku_queue::{Feature, FormatLevel, PutTimer, QueueId, Tick, TimerCondition};
+use hikyaku_cluster::extension::{Job, JobLimits, Step};
+use hikyaku_metadata::{GroupKey, QueueRecord, RuleRecord, RuleSchedule, SourceKind, TenantId};
+use hikyaku_queue::{Feature, FormatLevel, PartitionId, PutTimer, QueueId, Tick, TimerCondition};
 use hikyaku_scheduler::expression::{Expression, Zone};
-use tokio::time::{sleep, timeout};
+use hikyaku_tasks::Mutex;
+use tokio::time::sleep;
 
 /// The shortest time between two rounds, each of which visits every bus.
 const ROUND_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The most buses in progress.
-const BUSES_AT_ONCE: usize = 32;
+/// The Raft term and the descriptor version at which each bus was reconciled.
+type Reconciled = Arc<Mutex<BTreeMap<QueueId, (u64, u64)>>>;
 
-/// How long one bus may delay the next round. That doubles after each round with a timeout, since a slow network or disk needs more.
-const BUS_LIMIT_MIN: Duration = Duration::from_secs(3);
-const BUS_LIMIT_MAX: Duration = Duration::from_secs(48);
+/// Runs until the timers of a bus match its rules, the bus is held, or another node leads its home partition.
+#[derive(Clone)]
+struct RuleTimersJob {
+    delivery: Arc<Delivery>,
+    bus: QueueId,
+    home: PartitionId,
+    reconciled: Reconciled,
+}
 
 /// Reconciles the buses that this node leads after each election and each change of the catalogue.
 pub(crate) async fn maintain(delivery: Arc<Delivery>) {
-    let delivery = &*delivery;
     let mut synced = delivery.node.catalogue().watch_synced();
-    // The Raft term and the descriptor version at which each bus was reconciled.
-    let mut reconciled = BTreeMap::<QueueId, (u64, u64)>::new();
-    let mut bus_limit = BUS_LIMIT_MIN;
+    let mut jobs = delivery.node.jobs();
+    let reconciled = Reconciled::default();
     loop {
         synced.borrow_and_update();
-        let before = std::mem::take(&mut reconciled);
-        let mut pending = Vec::new();
-        for (bus, term) in led_buses(delivery) {
-            let (id, state) = (bus.descriptor.id, (term, bus.descriptor.version));
-            if before.get(&id) == Some(&state) || !uses_timers(delivery, &bus) {
-                reconciled.insert(id, state);
-            } else {
-                pending.push(async move {
-                    let outcome = timeout(bus_limit, Box::pin(reconcile(delivery, &bus))).await;
-                    outcome.map(|success| success.map(|()| (id, state)))
-                });
-            }
-        }
-        let outcomes: Vec<_> = stream::iter(pending)
-            .buffer_unordered(BUSES_AT_ONCE)
-            .collect()
-            .await;
-        bus_limit = match outcomes.iter().any(Result::is_err) {
-            true => (bus_limit * 2).min(BUS_LIMIT_MAX),
-            false => BUS_LIMIT_MIN,
-        };
-        let is_complete = outcomes
-            .iter()
-            .all(|outcome| matches!(outcome, Ok(Some(_))));
-        reconciled.extend(outcomes.into_iter().flatten().flatten());
+        let outdated = outdated_buses(&delivery, &reconciled);
+        let is_complete = outdated.is_empty();
+        jobs.start(outdated.into_iter().map(|bus| {
+            let job = RuleTimersJob {
+                delivery: Arc::clone(&delivery),
+                bus: bus.descriptor.id,
+                home: bus.descriptor.spread[0],
+                reconciled: Arc::clone(&reconciled),
+            };
+            (job.bus, job)
+        }));
         sleep(ROUND_INTERVAL).await;
         if is_complete {
             tokio::select! {
@@ -71,6 +63,53 @@ pub(crate) async fn maintain(delivery: Arc<Delivery>) {
                 _ = synced.changed() => {}
             }
         }
+    }
+}
+
+impl Job for RuleTimersJob {
+    const NAME: &'static str = "rule_timers";
+    const LIMITS: JobLimits = JobLimits {
+        items: 1,
+        contended_items: 1,
+        item_bytes: 4 << 10,
+        tenant_steps: 4,
+        stall_pauses: (ROUND_INTERVAL, ROUND_INTERVAL),
+    };
+
+    fn group(&self) -> GroupKey {
+        GroupKey::Partition(self.home)
+    }
+
+    fn tenant(&self) -> Option<TenantId> {
+        let (bus, _) = self.led_bus()?;
+        Some(bus.tenant)
+    }
+
+    async fn prepare(&mut self, _: usize) -> Option<usize> {
+        Some(1)
+    }
+
+    async fn step(&mut self, _: usize) -> Step {
+        let Some((bus, term)) = self.led_bus() else {
+            return Step::Done;
+        };
+        if Box::pin(reconcile(&self.delivery, &bus)).await.is_none() {
+            return Step::Stalled(None);
+        }
+        let state = (term, bus.descriptor.version);
+        self.reconciled.lock().insert(self.bus, state);
+        Step::Done
+    }
+
+    async fn report(&self, _: String) {}
+}
+
+impl RuleTimersJob {
+    /// The bus and the term of its home partition; `None` once this job is over.
+    fn led_bus(&self) -> Option<(Arc<QueueRecord>, u64)> {
+        let bus = self.delivery.node.catalogue().get(self.bus)?;
+        let term = led_term(&self.delivery, &bus)?;
+        Some((bus, term))
     }
 }
 
@@ -106,22 +145,31 @@ fn first_tick(schedule: &RuleSchedule, last_tick_ms: u64, level: FormatLevel) ->
     ticks_of(schedule)(last_tick_ms.max(after_ms)).map(Tick::at)
 }
 
-/// The buses whose home partition this node leads, with its term.
-fn led_buses(delivery: &Delivery) -> Vec<(Arc<QueueRecord>, u64)> {
-    let buses = delivery
-        .node
-        .catalogue()
-        .all_sources(SourceKind::Bus)
-        .into_iter();
-    let led = buses.filter_map(|bus| {
-        let leadership = delivery
-            .node
-            .router()
-            .partition(bus.descriptor.spread[0])?
-            .leadership();
-        (leadership.serving && delivery.fires_ticks_of(&bus)).then_some((bus, leadership.term))
-    });
-    led.collect()
+/// The buses that this node has to reconcile. Forgets those that it no longer leads.
+fn outdated_buses(delivery: &Delivery, reconciled: &Reconciled) -> Vec<Arc<QueueRecord>> {
+    let before = std::mem::take(&mut *reconciled.lock());
+    let mut current = Vec::new();
+    let mut outdated = Vec::new();
+    for bus in delivery.node.catalogue().all_sources(SourceKind::Bus) {
+        let Some(term) = led_term(delivery, &bus) else {
+            continue;
+        };
+        let state = (term, bus.descriptor.version);
+        if before.get(&bus.descriptor.id) == Some(&state) || !uses_timers(delivery, &bus) {
+            current.push((bus.descriptor.id, state));
+        } else {
+            outdated.push(bus);
+        }
+    }
+    reconciled.lock().extend(current);
+    outdated
+}
+
+/// The term of a bus's home partition; `None` unless this node leads that partition and fires the ticks of the bus.
+fn led_term(delivery: &Delivery, bus: &QueueRecord) -> Option<u64> {
+    let home = delivery.node.router().partition(bus.descriptor.spread[0])?;
+    let leadership = home.leadership();
+    (leadership.serving && delivery.fires_ticks_of(bus)).then_some(leadership.term)
 }
 
 fn uses_timers(delivery: &Delivery, bus: &QueueRecord) -> bool {
