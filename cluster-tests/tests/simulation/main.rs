@@ -209,7 +209,7 @@ const CASES: &[Case] = cases! {
         |seed| scenarios::damaged_logs::logs_in_quarantine(seed, &[2, 3]);
     "long::scenario_damage_to_a_deleted_message_costs_the_only_node_nothing" =>
         scenarios::damaged_logs::a_deleted_message_on_the_only_node;
-    "long::scenario_a_new_cluster_that_stopped_at_level_4_is_finalized" =>
+    "long::scenario_a_new_cluster_takes_its_level_while_a_founder_is_down" =>
         bootstrap::a_node_returns_late;
     "scenario_a_backup_finds_every_partition_through_a_router_without_a_catalogue" =>
         empty_catalogue::a_backup_reads_through_a_new_router;

@@ -41,21 +41,17 @@ pub fn a_log_is_corrupted(seed: u64) -> Outcome {
     cluster.finish()
 }
 
-/// A founder returns when the cluster no longer counts as new, so only the operator can raise the format level.
+/// A founder is down from the bootstrap on, and returns after more than a minute. Nobody has to finalize.
 pub fn a_node_returns_late(seed: u64) -> Outcome {
     let mut cluster = Driver::before_bootstrap(seed, Topology::THREE_REPLICAS);
     kill_once_open(&mut cluster, 3);
     cluster.run_for(Duration::from_secs(90));
-    cluster.start(3);
-    cluster.wait("the operator's finalization", EVENTUALLY, |cluster| {
-        let finalized = cluster.site.finalized.get();
-        finalized.map(drop).ok_or("not finalized".to_owned())
-    });
     let level = cluster.call(1, async |node, _| {
         node.read_barrier().await.ok()?;
         Some(node.catalogue().formats())
     });
     assert_eq!(level, FormatLevel::LATEST);
+    cluster.start(3);
     cluster.begin_load();
     cluster.finish()
 }

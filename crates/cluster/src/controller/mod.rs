@@ -18,12 +18,14 @@ use std::time::Duration;
 
 use futures_util::StreamExt;
 use hikyaku_metadata::{
-    ClusterRecord, Command, DescriptorDelivered, Found, NodeRecord, PartitionEmptied, Placement,
+    ClusterRecord, Command, DescriptorDelivered, FormatLevel, Found, NodeRecord, PartitionEmptied,
+    Placement, RaiseFormats,
 };
 use hikyaku_queue::{Descriptor, Operation, PartitionId, QueueId, Reply};
 use hikyaku_raft::{Group, Leadership, until_tick};
 use tokio::time::{Instant, timeout};
 
+use crate::formats::first_level::first_raise;
 use crate::metadata::cluster_view::ClusterView;
 use crate::router::{CallError, Request};
 use crate::state_machines::MetadataMachine;
@@ -57,6 +59,8 @@ pub struct NewCluster {
     pub replication: u8,
     /// The nodes of each group's first replicas.
     pub placement: Placement,
+    /// Its format level; `None` if an earlier release began the bootstrap.
+    pub level: Option<FormatLevel>,
     /// The founding nodes.
     pub nodes: Vec<NodeRecord>,
 }
@@ -150,12 +154,9 @@ impl Controller {
             cluster: record,
             placement: self.new_cluster.placement.clone(),
         };
-        if self
-            .view
-            .control
-            .execute_as_leader(Command::Found(found))
-            .await
-        {
+        let mut commands = vec![Command::Found(found)];
+        commands.extend(self.first_raise().await.map(Command::RaiseFormats));
+        if self.view.control.execute_unfenced(commands).await.is_ok() {
             // A new cluster has no queue ids in use.
             self.view.control.fence().set_verified(Some(0));
             tracing::info!(
@@ -163,6 +164,18 @@ impl Controller {
                 "cluster bootstrapped"
             );
         }
+    }
+
+    /// The raise that belongs to the bootstrap. A cluster that is to encrypt gets its level together with its encryption instead.
+    async fn first_raise(&self) -> Option<RaiseFormats> {
+        let fence = self.view.control.fence();
+        if self
+            .group
+            .with_machine(|machine| fence.awaits_encryption(&machine.0))
+        {
+            return None;
+        }
+        first_raise(&self.view, &self.new_cluster.nodes, self.new_cluster.level?).await
     }
 
     /// The deliveries of descriptors that can start beside the `busy` ones.

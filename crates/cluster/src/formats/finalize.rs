@@ -115,7 +115,7 @@ async fn raise_with(
     })
 }
 
-async fn query(view: &ClusterView, member: NodeRecord) -> MemberSupport {
+pub(super) async fn query(view: &ClusterView, member: NodeRecord) -> MemberSupport {
     let NodeRecord { node, address, .. } = member;
     let supported = if node == view.node {
         Some(FormatLevel::LATEST)

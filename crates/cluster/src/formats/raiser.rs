@@ -1,5 +1,5 @@
 //! Raises the format level where no operator has to agree: up to [`FormatLevel::LAST_AUTOMATIC`], in a new
-//! cluster, and with `cluster.auto_finalize`.
+//! cluster that is to encrypt, and with `cluster.auto_finalize`.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -15,11 +15,8 @@ use crate::metadata::dissemination::Dissemination;
 /// How often the members' levels are compared with the cluster's.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The same during the first second of a new cluster that finalizes by itself: a development server's start waits for it.
+/// The same during the first second of a node that finalizes by itself: a development server's start waits for it.
 const URGENT_INTERVAL: Duration = Duration::from_millis(10);
-
-/// How long a cluster counts as new. A member that first responds later may have been upgraded meanwhile.
-const BOOTSTRAP_WINDOW: Duration = Duration::from_secs(60);
 
 /// Encryption that is still pending so long after the start is a health condition.
 const REPORT_AFTER: Duration = Duration::from_secs(5);
@@ -31,19 +28,15 @@ pub struct LevelRaiser {
     pub dissemination: Arc<Dissemination>,
     /// Whether upgrades are finalized without an operator.
     pub auto_finalize: bool,
-    /// Whether this node bootstrapped the cluster with this release's level.
-    pub bootstraps: bool,
-    /// The level that a new cluster takes.
-    pub bootstrap_level: FormatLevel,
 }
 
 impl LevelRaiser {
     /// Runs until it is dropped.
-    pub async fn run(mut self) {
+    pub async fn run(self) {
         let view = Arc::clone(&self.dissemination.view);
         let started = Instant::now();
         loop {
-            let is_urgent = self.auto_finalize && self.bootstraps && started.elapsed() < INTERVAL;
+            let is_urgent = self.auto_finalize && started.elapsed() < INTERVAL;
             let pause = if is_urgent {
                 URGENT_INTERVAL
             } else {
@@ -62,14 +55,8 @@ impl LevelRaiser {
             let Some((current, common)) = self.levels() else {
                 continue;
             };
-            // Once an older member was part of the cluster, replacing it is an upgrade.
-            self.bootstraps &= current == FormatLevel::FIRST
-                && common == FormatLevel::LATEST
-                && started.elapsed() < BOOTSTRAP_WINDOW;
             let allowed = if self.auto_finalize {
                 FormatLevel::LATEST
-            } else if self.bootstraps {
-                self.bootstrap_level
             } else {
                 // Recovered metadata may be behind a level that partitions already use.
                 view.catalogue.formats().max(FormatLevel::LAST_AUTOMATIC)

@@ -366,7 +366,7 @@ impl ControlPlane {
         }
     }
 
-    /// Runs the reconciler's commands as one entry, if this node leads the metadata.
+    /// Runs the commands of the bootstrap or of the reconciler as one entry, if this node leads the metadata.
     pub(crate) async fn execute_unfenced(
         &self,
         commands: Vec<Command>,

@@ -425,6 +425,8 @@ impl LocalReplicas {
             partitions: self.settings.partitions,
             replication: self.settings.replication,
             placement: self.founding_placement(),
+            level: Some(self.settings.bootstrap_level)
+                .filter(|_| self.settings.bootstrapped_at_latest_level),
             nodes: nodes
                 .map(|(node, address)| NodeRecord::storage(*node, address.clone()))
                 .collect(),
@@ -451,8 +453,6 @@ impl LocalReplicas {
         let raiser = LevelRaiser {
             dissemination: Arc::clone(&self.dissemination),
             auto_finalize: self.settings.auto_finalize,
-            bootstraps: self.settings.bootstrapped_at_latest_level,
-            bootstrap_level: self.settings.bootstrap_level,
         };
         let supervisor = self.view.peers.supervisor();
         Ok(vec![

@@ -15,11 +15,13 @@ use hikyaku_raft::{Identity, Peers};
 use hikyaku_records::{JournalError, UsageQuery};
 use hikyaku_test_node::delivery_of;
 use hikyaku_test_node::{NodeBuilder, Wires, address};
+use hikyaku_test_support::wait::until;
 use tokio::time::sleep;
 
 use super::failover::metadata_leader;
 use super::support::{
     cluster, command, disks, hosted, message, new_queue, queue, queue_with, records, send,
+    start_founders, stop_all,
 };
 
 const SETTLE: Duration = Duration::from_secs(10);
@@ -83,6 +85,12 @@ async fn execute_as_outsider(
     Reply::decode(&answer.reply)
 }
 
+/// Makes a founder leave the cluster at the level at which an earlier release bootstraps it.
+fn of_earlier_release(mut builder: NodeBuilder) -> NodeBuilder {
+    builder.settings.bootstrapped_at_latest_level = false;
+    builder
+}
+
 /// The level in a partition's own state after a send.
 async fn level_after_send(node: &Node) -> FormatLevel {
     let orders = queue(node, "orders", false).await;
@@ -100,35 +108,58 @@ async fn a_new_cluster_needs_no_finalization() {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_new_cluster_needs_no_finalization_after_a_restart_during_its_bootstrap() {
-    let (wires, disks) = (Wires::default(), disks());
-    let first = NodeBuilder::founder(&wires, 1, &disks[0]).start().await;
-    let second = NodeBuilder::founder(&wires, 2, &disks[1]).start().await;
-    sleep(3 * SETTLE).await;
-    assert_eq!(first.catalogue().formats(), FormatLevel::FIRST);
-    first.stop().await;
-    second.stop().await;
+async fn a_new_cluster_needs_no_finalization_while_a_founder_is_down() {
+    let wires = Wires::default();
+    let disks = disks();
+    let nodes = start_founders(&wires, &disks[..2], |builder| builder).await;
+    sleep(9 * SETTLE).await;
+    assert_eq!(level_after_send(&nodes[0]).await, FormatLevel::LATEST);
+
+    let late = NodeBuilder::founder(&wires, 3, &disks[2]).start().await;
+    sleep(SETTLE).await;
+    assert_eq!(level_after_send(&late).await, FormatLevel::LATEST);
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_new_cluster_needs_no_finalization_under_a_leader_that_did_not_bootstrap_it() {
+    let disks = disks();
+    let founders = start_founders(&Wires::default(), &disks[..2], |builder| builder).await;
+    until("the bootstrap", || {
+        founders[0].catalogue().cluster().is_some()
+    })
+    .await;
+    stop_all(founders).await;
 
     let wires = Wires::default();
     let mut nodes = Vec::new();
     for (disk, node) in disks.iter().zip(1..) {
         let mut builder = NodeBuilder::member(&wires, node, &Arc::new(disk.image()));
         builder.settings.founds_groups = node == 3;
+        builder.settings.bootstrapped_at_latest_level = false;
         nodes.push(builder.start().await);
-        sleep(SETTLE).await;
     }
+    sleep(SETTLE).await;
     assert_eq!(level_after_send(&nodes[0]).await, FormatLevel::LATEST);
+}
+
+/// A founder that missed the bootstrap and returns with this release takes itself for one of a new cluster.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_cluster_of_an_earlier_release_is_not_raised_by_founders_of_this_one() {
+    let disks = disks();
+    let earlier = start_founders(&Wires::default(), &disks[..2], of_earlier_release).await;
+    sleep(SETTLE).await;
+    assert_eq!(earlier[0].catalogue().formats(), FormatLevel::FIRST);
+    stop_all(earlier).await;
+
+    let images = Vec::from_iter(disks.iter().map(|disk| Arc::new(disk.image())));
+    let nodes = start_founders(&Wires::default(), &images, |builder| builder).await;
+    sleep(9 * SETTLE).await;
+    assert_eq!(nodes[0].catalogue().formats(), FormatLevel::LAST_AUTOMATIC);
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn an_idle_partition_logs_the_level_that_holds_outages() {
-    let wires = Wires::default();
-    let disks = disks();
-    let start = |node: u64| NodeBuilder::founder(&wires, node, &disks[node as usize - 1]).start();
-    let nodes = [start(1).await, start(2).await];
-    // By then the cluster is no longer new.
-    sleep(Duration::from_secs(90)).await;
-    let late = start(3).await;
+    let nodes = start_founders(&Wires::default(), &disks(), of_earlier_release).await;
     sleep(SETTLE).await;
     let orders = queue(&nodes[0], "orders", false).await;
     send(&nodes[0], &orders, vec![message(1)]).await;
@@ -142,7 +173,7 @@ async fn an_idle_partition_logs_the_level_that_holds_outages() {
     };
     assert!(!level().supports(Feature::HeldOutages));
 
-    late.finalize(false).await.expect("has a leader");
+    nodes[2].finalize(false).await.expect("has a leader");
     sleep(SETTLE).await;
     assert_eq!(level(), FormatLevel::LATEST);
 }
@@ -150,10 +181,12 @@ async fn an_idle_partition_logs_the_level_that_holds_outages() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn the_level_is_held_until_it_is_finalized_with_all_members() {
     let (wires, disks) = (Wires::default(), disks());
-    let start = |node: u64| NodeBuilder::founder(&wires, node, &disks[node as usize - 1]).start();
+    let start = |node: u64| {
+        let builder = NodeBuilder::founder(&wires, node, &disks[node as usize - 1]);
+        of_earlier_release(builder).start()
+    };
     let nodes = [start(1).await, start(2).await];
-    // By then the cluster is no longer new.
-    sleep(Duration::from_secs(90)).await;
+    sleep(SETTLE).await;
     let blocked = nodes[0].finalize(false).await.expect("has a leader");
     let blockers = blocked.blockers.iter().map(|it| (it.node, it.supported));
     assert_eq!(blockers.collect::<Vec<_>>(), [(3, None)]);
@@ -202,7 +235,10 @@ async fn the_level_is_held_until_it_is_finalized_with_all_members() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn usage_blames_the_level_only_if_the_node_can_confirm_it() {
     let (wires, disks) = (Wires::default(), disks());
-    let start = |node: u64| NodeBuilder::founder(&wires, node, &disks[node as usize - 1]).start();
+    let start = |node: u64| {
+        let builder = NodeBuilder::founder(&wires, node, &disks[node as usize - 1]);
+        of_earlier_release(builder).start()
+    };
     let query = UsageQuery {
         tenant: None,
         hours: 0..1,

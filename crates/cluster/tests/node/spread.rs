@@ -25,10 +25,10 @@ async fn one_node() -> Arc<Node> {
 async fn by_group(node: &Node) -> Arc<QueueRecord> {
     let attributes = Attributes {
         deduplication_scope: Some(DeduplicationScope::MessageGroup),
-        ..Attributes::default()
+        ..wide(2)
     };
     let queue = queue_with(node, "groups.fifo", true, attributes).await;
-    assert_eq!(queue.descriptor.spread.len(), 2, "as many as there are");
+    assert_eq!(queue.descriptor.spread.len(), 2);
     queue
 }
 

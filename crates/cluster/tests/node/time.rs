@@ -235,6 +235,23 @@ async fn an_outage_counts_as_time_with_a_missing_or_old_note() {
     }
 }
 
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_outage_counts_as_time_after_a_crash_in_the_first_second_of_a_cluster() {
+    let mut machine = Machine::new();
+    let node = machine.start().await;
+    let orders = queue(&node, "orders.fifo", true).await;
+    send(&node, &orders, vec![ordered("a", 1)]).await;
+    drop(node);
+    machine.lose_power();
+    machine.notes = Arc::default();
+    machine.set_wall_clock(6 * MINUTE_MS);
+
+    let node = machine.start().await;
+    let again = try_send(&node, &orders, vec![ordered("a", 1)]).await;
+    assert!(!again.expect("sent")[0].duplicate);
+    node.stop().await;
+}
+
 /// Volumes of the first release have no note.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn without_a_note_the_time_goes_on_from_the_last_entry() {

@@ -133,6 +133,14 @@ impl FoundingVolume for Membership {
     }
 
     fn store(&self, stage: &FoundingStage) -> io::Result<()> {
+        // The disk may be full by the start of the node, and a founder without this record gives the cluster no level.
+        if let FoundingStage::Member {
+            groups_founded: false,
+            ..
+        } = stage
+        {
+            self.record_bootstrap_level()?;
+        }
         small_file::replace(&*self.disk, FILE, &show(stage))
     }
 }
@@ -346,6 +354,18 @@ mod tests {
         assert!(volume.bootstrapped_at_latest_level().unwrap());
         small_file::replace(&*disk, BOOTSTRAP_FILE, "11\n").unwrap();
         assert!(!volume.bootstrapped_at_latest_level().unwrap());
+    }
+
+    #[test]
+    fn a_founder_remembers_the_bootstrap_although_its_disk_was_full_at_its_start() {
+        let disk = Arc::new(SimDisk::new(1));
+        let volume = Membership::new(Arc::clone(&disk) as _);
+        volume.store(&member(false)).unwrap();
+        disk.set_capacity(Some(disk.used_bytes()));
+        assert!(volume.resume_bootstrap(true).unwrap());
+        disk.set_capacity(None);
+        volume.store(&member(true)).unwrap();
+        assert!(volume.resume_bootstrap(false).unwrap());
     }
 
     #[test]
