@@ -205,11 +205,6 @@ impl Gateway {
         self.limiter.connections.count()
     }
 
-    /// The open client connections on which this tenant was the last to authenticate.
-    pub fn connections_of(&self, tenant: TenantId) -> usize {
-        self.limiter.connections.of_tenant(tenant)
-    }
-
     /// The tenants that have open client connections, with their number.
     pub fn connections_by_tenant(&self) -> Vec<(TenantId, usize)> {
         self.limiter.connections.by_tenant()

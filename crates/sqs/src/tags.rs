@@ -60,12 +60,6 @@ impl Tags {
         self.0
     }
 
-    /// Whether there is none.
-    #[must_use]
-    pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
-    }
-
     /// Rejects more tags than a queue may have.
     pub fn check_count(&self, queue_name: &str) -> Result<(), SqsError> {
         if self.0.len() <= MAX_TAGS {

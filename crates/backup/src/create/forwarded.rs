@@ -203,6 +203,11 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
     }
 }
 
+/// The FIFO queues that have changed their spread.
+pub(super) fn changed_ids(records: &Records) -> BTreeSet<QueueId> {
+    changed_queues(records).map(id_of).collect()
+}
+
 fn changed_queues(records: &Records) -> impl Iterator<Item = &QueueRecord> {
     let queues = records.queues.values();
     queues.filter(|record| record.descriptor.generation_number() > 0)

@@ -34,6 +34,7 @@ use crate::manifest::{Backup, Contents, FORMAT, Manifest, Section, SectionKind};
 use crate::pace::Pace;
 use crate::repository::{Inventory, Repository};
 use bodies::{BodyReader, StoredBodies};
+use forwarded::changed_ids;
 use lists::write_catalogue;
 use writer::Writer;
 
@@ -187,13 +188,6 @@ pub async fn create(
     let created = created.await;
     lease.release().await;
     created
-}
-
-/// The FIFO queues that have changed their spread.
-fn changed_ids(records: &Records) -> BTreeSet<QueueId> {
-    let descriptors = records.queues.values().map(|record| &record.descriptor);
-    let changed = descriptors.filter(|descriptor| descriptor.generation_number() > 0);
-    changed.map(|descriptor| descriptor.id).collect()
 }
 
 /// Whether a cluster that this one was restored from has a later backup than any of its own. `existing` is oldest first.

@@ -96,14 +96,16 @@ pub fn decode_vote(bytes: &[u8]) -> Result<Vote, CodecError> {
     Ok(vote_from_wire(wire::Vote::decode(bytes)?))
 }
 
-pub fn membership_to_wire(membership: &Membership) -> wire::Membership {
-    let voters = membership
-        .get_joint_config()
-        .iter()
+pub fn voters_to_wire(sets: &[BTreeSet<u64>]) -> Vec<wire::VoterSet> {
+    sets.iter()
         .map(|set| wire::VoterSet {
             replicas: set.iter().copied().collect(),
         })
-        .collect();
+        .collect()
+}
+
+pub fn membership_to_wire(membership: &Membership) -> wire::Membership {
+    let voters = voters_to_wire(membership.get_joint_config());
     let replicas = membership
         .nodes()
         .map(|(replica, placement)| wire::Replica {

@@ -129,7 +129,7 @@ impl<M: Machine> Group<M> {
         transfer.map_err(|_| TransferError::NotLeader)
     }
 
-    /// Makes `goal` (node by replica id) the voters, and the only members; the leader's to do.
+    /// Makes the replicas of `goal` the voters, and the only members; the leader's to do.
     ///
     /// Newcomers must be open on their nodes ([`RaftNode::open_group`]). They are added as learners;
     /// when they have caught up the voters are changed, and all others are removed
@@ -138,22 +138,10 @@ impl<M: Machine> Group<M> {
     /// Asking again is harmless at any time and goes on with what is left to do, also on another
     /// leader; asking for the voters before abandons the change. `Ok` when the change is committed.
     ///
-    /// [`RaftNode::open_group`]: crate::RaftNode::open_group
-    pub async fn set_voters(
-        &self,
-        goal: BTreeMap<u64, u64>,
-        deadline: Instant,
-    ) -> Result<(), MembersError> {
-        let goal = VoterGoal {
-            voters: goal,
-            leaving: None,
-        };
-        self.set_voters_while(goal, deadline, || async { true })
-            .await
-    }
-
-    /// Like [`Self::set_voters`], but awaits `is_wanted` before each step. The step has no effect if the members have changed
+    /// It awaits `is_wanted` before each step. The step has no effect if the members have changed
     /// since that call began, so an outdated goal cannot undo the steps of a later one.
+    ///
+    /// [`RaftNode::open_group`]: crate::RaftNode::open_group
     pub async fn set_voters_while<F: Future<Output = bool>>(
         &self,
         goal: VoterGoal,

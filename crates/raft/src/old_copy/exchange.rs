@@ -68,21 +68,13 @@ pub fn answer(
             follows_leader: core.leader_contact.is_within(core.silence_max),
             history: is_query.then(|| core.machine.history().to_wire()),
             voters: if is_query {
-                voters_to_wire(&core)
+                codec::voters_to_wire(&Voters::of(&core).sets)
             } else {
                 Vec::new()
             },
         }));
     }
     answer
-}
-
-fn voters_to_wire(core: &GroupCore) -> Vec<wire::VoterSet> {
-    let sets = Voters::of(core).sets.into_iter();
-    sets.map(|set| wire::VoterSet {
-        replicas: set.into_iter().collect(),
-    })
-    .collect()
 }
 
 /// What a replica confirmed to the leader here; nothing when there is none.

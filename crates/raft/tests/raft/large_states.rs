@@ -10,6 +10,7 @@ use hikyaku_storage::{GroupId, SimDisk};
 use tokio::time::Instant;
 
 use crate::support::{Member, NoClock, Setup, until};
+use crate::voters::set_voters;
 
 /// Each entry sets the size of the state.
 #[derive(Default)]
@@ -72,7 +73,7 @@ async fn join(mut setup: Setup, bytes: usize) -> usize {
     until("a purge", || log.state().last_purged.is_some()).await;
     let deadline = Instant::now() + Duration::from_secs(900);
     let voters = BTreeMap::from([(1, 1), (2, 2)]);
-    group.set_voters(voters, deadline).await.expect("joined");
+    set_voters(&group, voters, deadline).await.expect("joined");
     assert_eq!(joined.with_machine(|it| it.0), bytes);
     setup.wires.carried(1, 2) as usize
 }

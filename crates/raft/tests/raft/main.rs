@@ -19,3 +19,4 @@ mod support;
 mod tls;
 mod trailing;
 mod two_voters;
+mod voters;

@@ -15,6 +15,7 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 
 use crate::support::{Member, Setup, Sum, add, leader_of, until};
+use crate::voters::set_voters;
 
 /// Five nodes, of which the first three are voters of one group.
 struct Five {
@@ -77,7 +78,7 @@ fn soon() -> Instant {
 }
 
 async fn change_voters(group: &Group<Sum>, nodes: &[u64]) {
-    let changed = group.set_voters(on_nodes(nodes), soon()).await;
+    let changed = set_voters(group, on_nodes(nodes), soon()).await;
     changed.unwrap_or_else(|error| panic!("voters on {nodes:?}: {error:?}"));
 }
 
@@ -262,7 +263,7 @@ async fn a_removed_leader_answers_what_it_owes_and_hands_over() {
     let (new, leader) = five.leader().await;
     assert!(rest.contains(&new));
     assert_eq!(five.term(new), term + 1, "one election, and no more");
-    let missing = group.set_voters(on_nodes(&rest), soon()).await;
+    let missing = set_voters(&group, on_nodes(&rest), soon()).await;
     assert!(
         matches!(missing, Err(MembersError::NotLeader { .. })),
         "{missing:?}"
@@ -288,7 +289,7 @@ async fn the_next_leader_finishes_a_change_that_was_left_between_two_sets() {
         .set_links(old, LinkState::Slow(Duration::from_millis(50)));
     let asked = {
         let (group, goal) = (group.clone(), goal.clone());
-        tokio::spawn(async move { group.set_voters(goal, soon()).await })
+        tokio::spawn(async move { set_voters(&group, goal, soon()).await })
     };
     until("the voters change", || voters(&group).len() == 5).await;
     // On its way to all, and the answers on their way back.
@@ -306,8 +307,7 @@ async fn the_next_leader_finishes_a_change_that_was_left_between_two_sets() {
     let leader = five.group(new).clone();
     let left = leader.members();
     assert!(left.changing && left.voters.len() == 5, "{left:?}");
-    leader
-        .set_voters(goal.clone(), soon())
+    set_voters(&leader, goal.clone(), soon())
         .await
         .expect("finished");
     let finished = five.group(next).members();
@@ -340,7 +340,7 @@ async fn a_change_is_abandoned_by_asking_for_the_voters_before() {
     }
     five.setup.set_links(4, LinkState::Drops);
     let deadline = Instant::now() + Duration::from_secs(5);
-    let lags = group.set_voters(on_nodes(&[1, 2, 3, 4]), deadline).await;
+    let lags = set_voters(&group, on_nodes(&[1, 2, 3, 4]), deadline).await;
     assert!(
         matches!(
             lags,
@@ -370,7 +370,7 @@ async fn a_newcomer_that_is_not_there_does_not_become_a_voter_of_a_small_group()
     let (_, group) = five.leader().await;
     five.setup.set_links(4, LinkState::Drops);
     let deadline = Instant::now() + Duration::from_secs(5);
-    let lags = group.set_voters(on_nodes(&[1, 2, 4]), deadline).await;
+    let lags = set_voters(&group, on_nodes(&[1, 2, 4]), deadline).await;
     assert!(
         matches!(lags, Err(MembersError::Lagging { replica: 4, .. })),
         "{lags:?}"
@@ -388,7 +388,7 @@ async fn what_a_group_cannot_have_is_refused_and_changes_nothing() {
         on_nodes(&[4, 5]),
         BTreeMap::from([(1, 9), (2, 2)]),
     ] {
-        let refused = group.set_voters(goal, soon()).await;
+        let refused = set_voters(&group, goal, soon()).await;
         assert!(
             matches!(refused, Err(MembersError::Refused(_))),
             "{refused:?}"
@@ -397,7 +397,7 @@ async fn what_a_group_cannot_have_is_refused_and_changes_nothing() {
     assert_eq!(group.watch_applied().borrow().index, index);
     let follower = (1..=3).find(|node| !five.group(*node).leadership().serving);
     let follower = five.group(follower.expect("two follow"));
-    let refused = follower.set_voters(on_nodes(&[1, 2]), soon()).await;
+    let refused = set_voters(follower, on_nodes(&[1, 2]), soon()).await;
     assert!(matches!(
         refused,
         Err(MembersError::NotLeader {

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 
 use crate::snapshots::{assert_same_bodies, fill_until_purged};
 use crate::support::{Member, Setup, add, disks, leader_of, open, total, until};
+use crate::voters::set_voters;
 
 /// Three founded members, with the places of the leader and of a follower.
 async fn three(setup: &Setup, disks: &[Arc<SimDisk>]) -> (Vec<Member>, usize, usize) {
@@ -82,8 +83,7 @@ async fn a_dropped_replica_s_node_comes_back_as_another_replica_with_a_snapshot(
     let all: BTreeMap<u64, u64> = (1..=3).map(|id| (id, id)).collect();
     let rest = all.iter().filter(|(replica, _)| **replica != old);
     let mut goal: BTreeMap<u64, u64> = rest.map(|(replica, node)| (*replica, *node)).collect();
-    group
-        .set_voters(goal.clone(), soon())
+    set_voters(&group, goal.clone(), soon())
         .await
         .expect("without it");
     let refused = members[other].node.drop_group(1, new).await;
@@ -103,7 +103,9 @@ async fn a_dropped_replica_s_node_comes_back_as_another_replica_with_a_snapshot(
     assert_eq!(opened.with_machine(|sum| sum.total), 0);
     members[other].groups[0] = opened;
     goal.insert(new, node);
-    group.set_voters(goal, soon()).await.expect("with it again");
+    set_voters(&group, goal, soon())
+        .await
+        .expect("with it again");
     until("it has caught up", || total(&members[other]) == sum).await;
     let log = members[other].log.group(GroupId(1));
     assert!(log.state().last_purged.is_some(), "it was a snapshot");

@@ -10,6 +10,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::old_copies::LONG;
 use crate::support::{Member, Setup, add, cut, disks, leader_of, open, total, until};
+use crate::voters;
 
 /// Three nodes. Replica 1 is the only voter, and has a sum of 7.
 async fn one_voter(setup: &Setup, disks: &[Arc<SimDisk>]) -> Vec<Member> {
@@ -22,7 +23,11 @@ async fn one_voter(setup: &Setup, disks: &[Arc<SimDisk>]) -> Vec<Member> {
 }
 
 async fn set_voters<const N: usize>(leader: &Member, voters: [(u64, u64); N]) -> bool {
-    let change = leader.groups[0].set_voters(BTreeMap::from(voters), Instant::now() + LONG);
+    let change = voters::set_voters(
+        &leader.groups[0],
+        BTreeMap::from(voters),
+        Instant::now() + LONG,
+    );
     change.await.is_ok()
 }
 

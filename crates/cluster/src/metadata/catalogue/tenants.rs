@@ -1,4 +1,4 @@
-//! Reads tenants, plans and tokens from the catalogue, and the records of any table by key.
+//! Reads tenants, plans and tokens from the catalogue, and the records of any table in pages.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
@@ -133,15 +133,6 @@ impl Catalogue {
     /// The token of this name.
     pub fn token(&self, name: &str) -> Option<Arc<TokenRecord>> {
         self.read().records.tokens.by_key().get(name).cloned()
-    }
-
-    /// The record with this key in a table.
-    pub fn record<R: Record>(
-        &self,
-        table: fn(&Records) -> &Table<R>,
-        key: &R::Key,
-    ) -> Option<Arc<R>> {
-        table(&self.read().records).by_key().get(key).cloned()
     }
 
     /// Up to `limit` records of a table, by key.
