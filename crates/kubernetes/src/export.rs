@@ -8,7 +8,7 @@ use sha2::{Digest, Sha256};
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "backup.sealingKeyChecksum is not the SHA-256 of the current sealing key file, so a backup could not be restored \
-     with the exported key: export the key again and update the value (docs/kubernetes.md, Backups)"
+     with the exported key: export the key again and update the value (docs/kubernetes-runbooks.md, Backups)"
 )]
 pub struct NotExported;
 

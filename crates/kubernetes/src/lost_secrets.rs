@@ -48,7 +48,7 @@ impl fmt::Display for LostSecrets {
         write!(
             formatter,
             "nothing is generated, because the release has volumes. If an upgrade dropped {} from the values, undo that. \
-             Otherwise put your exported copies back (docs/kubernetes.md, Lost Secrets)",
+             Otherwise put your exported copies back (docs/kubernetes-runbooks.md, Lost Secrets)",
             values.join(" or ")
         )
     }

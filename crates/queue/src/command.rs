@@ -164,7 +164,7 @@ pub enum Operation {
     ReadReplays,
     /// Adds messages of a backup.
     Restore(Restore),
-    /// Gives up outbox items as if their queue had been deleted.
+    /// Gives up outbox items as if their queue had been deleted. Only releases before 0.15.0 propose it.
     Discard {
         /// The outbox.
         destination: Destination,

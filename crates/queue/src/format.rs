@@ -69,7 +69,7 @@ features! {
     9 QueueOptions: "Queues have priorities, expiry, backoff, long delays and a history; FIFO topics have an archive.",
     10 Restore: "Records and messages can be restored from a backup.",
     10 Encryption: "Tenants have data keys, and message bodies can be encrypted.",
-    11 DiscardBacklog: "A full tenant keeps the backlogs of ended subscriptions only up to its storage limit.",
+    11 DiscardBacklog: "A log entry can discard items of an outbox. Only releases before 0.15.0 write such entries.",
     11 OrderedDeadLetters: "The backlog of a deleted queue reaches a FIFO dead-letter queue in the order of each group.",
     11 ExclusiveReplays: "Of two concurrent requests to start or cancel the replay of a queue, one fails.",
     11 DeliveryUsage: "Usage records count the deliveries of topics and replays.",
