@@ -1430,6 +1430,29 @@ pub struct TransferLeaderResponse {
     #[prost(bool, tag = "1")]
     pub asked: bool,
 }
+/// Replaces the replicas of a group, which are all damaged, by one voter; asked of the metadata leader.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplaceReplicasRequest {
+    #[prost(uint64, tag = "1")]
+    pub group: u64,
+    #[prost(uint64, tag = "2")]
+    pub replica: u64,
+    #[prost(uint64, tag = "3")]
+    pub node: u64,
+}
+/// The caller reads the outcome from the metadata.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct ReplaceReplicasResponse {}
+/// Lets a node open a new replica empty, even if the metadata lists that replica as a voter.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AllowEmptyReplicaRequest {
+    #[prost(uint64, tag = "1")]
+    pub group: u64,
+    #[prost(uint64, tag = "2")]
+    pub replica: u64,
+}
+#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct AllowEmptyReplicaResponse {}
 /// Whether all partitions of a queue obey a version of its descriptor; asked of the metadata leader.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct DeliveredRequest {
@@ -2300,6 +2323,54 @@ pub mod node_client {
                 .insert(GrpcMethod::new("hikyaku.node.v1.Node", "TransferLeader"));
             self.inner.unary(req, path, codec).await
         }
+        pub async fn replace_replicas(
+            &mut self,
+            request: impl tonic::IntoRequest<super::ReplaceReplicasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReplaceReplicasResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/ReplaceReplicas",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.node.v1.Node", "ReplaceReplicas"));
+            self.inner.unary(req, path, codec).await
+        }
+        pub async fn allow_empty_replica(
+            &mut self,
+            request: impl tonic::IntoRequest<super::AllowEmptyReplicaRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AllowEmptyReplicaResponse>,
+            tonic::Status,
+        > {
+            self.inner
+                .ready()
+                .await
+                .map_err(|e| {
+                    tonic::Status::unknown(
+                        format!("Service was not ready: {}", e.into()),
+                    )
+                })?;
+            let codec = tonic_prost::ProstCodec::default();
+            let path = http::uri::PathAndQuery::from_static(
+                "/hikyaku.node.v1.Node/AllowEmptyReplica",
+            );
+            let mut req = request.into_request();
+            req.extensions_mut()
+                .insert(GrpcMethod::new("hikyaku.node.v1.Node", "AllowEmptyReplica"));
+            self.inner.unary(req, path, codec).await
+        }
     }
 }
 /// Generated server implementations.
@@ -2453,6 +2524,20 @@ pub mod node_server {
             request: tonic::Request<super::TransferLeaderRequest>,
         ) -> std::result::Result<
             tonic::Response<super::TransferLeaderResponse>,
+            tonic::Status,
+        >;
+        async fn replace_replicas(
+            &self,
+            request: tonic::Request<super::ReplaceReplicasRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::ReplaceReplicasResponse>,
+            tonic::Status,
+        >;
+        async fn allow_empty_replica(
+            &self,
+            request: tonic::Request<super::AllowEmptyReplicaRequest>,
+        ) -> std::result::Result<
+            tonic::Response<super::AllowEmptyReplicaResponse>,
             tonic::Status,
         >;
     }
@@ -3525,6 +3610,96 @@ pub mod node_server {
                     };
                     Box::pin(fut)
                 }
+                "/hikyaku.node.v1.Node/ReplaceReplicas" => {
+                    #[allow(non_camel_case_types)]
+                    struct ReplaceReplicasSvc<T: Node>(pub Arc<T>);
+                    impl<
+                        T: Node,
+                    > tonic::server::UnaryService<super::ReplaceReplicasRequest>
+                    for ReplaceReplicasSvc<T> {
+                        type Response = super::ReplaceReplicasResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::ReplaceReplicasRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Node>::replace_replicas(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = ReplaceReplicasSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
+                "/hikyaku.node.v1.Node/AllowEmptyReplica" => {
+                    #[allow(non_camel_case_types)]
+                    struct AllowEmptyReplicaSvc<T: Node>(pub Arc<T>);
+                    impl<
+                        T: Node,
+                    > tonic::server::UnaryService<super::AllowEmptyReplicaRequest>
+                    for AllowEmptyReplicaSvc<T> {
+                        type Response = super::AllowEmptyReplicaResponse;
+                        type Future = BoxFuture<
+                            tonic::Response<Self::Response>,
+                            tonic::Status,
+                        >;
+                        fn call(
+                            &mut self,
+                            request: tonic::Request<super::AllowEmptyReplicaRequest>,
+                        ) -> Self::Future {
+                            let inner = Arc::clone(&self.0);
+                            let fut = async move {
+                                <T as Node>::allow_empty_replica(&inner, request).await
+                            };
+                            Box::pin(fut)
+                        }
+                    }
+                    let accept_compression_encodings = self.accept_compression_encodings;
+                    let send_compression_encodings = self.send_compression_encodings;
+                    let max_decoding_message_size = self.max_decoding_message_size;
+                    let max_encoding_message_size = self.max_encoding_message_size;
+                    let inner = self.inner.clone();
+                    let fut = async move {
+                        let method = AllowEmptyReplicaSvc(inner);
+                        let codec = tonic_prost::ProstCodec::default();
+                        let mut grpc = tonic::server::Grpc::new(codec)
+                            .apply_compression_config(
+                                accept_compression_encodings,
+                                send_compression_encodings,
+                            )
+                            .apply_max_message_size_config(
+                                max_decoding_message_size,
+                                max_encoding_message_size,
+                            );
+                        let res = grpc.unary(method, req).await;
+                        Ok(res)
+                    };
+                    Box::pin(fut)
+                }
                 _ => {
                     Box::pin(async move {
                         let mut response = http::Response::new(
@@ -4194,8 +4369,12 @@ pub struct TermHistory {
     pub last_index: u64,
 }
 /// What a node has of the groups; asked for an operator who has them go on after most replicas were lost.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]
-pub struct SurvivorsRequest {}
+#[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
+pub struct SurvivorsRequest {
+    /// their stale replicas no longer resume by themselves; ignored up to 0.31.0
+    #[prost(uint64, repeated, tag = "1")]
+    pub held_groups: ::prost::alloc::vec::Vec<u64>,
+}
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct SurvivorsResponse {
     #[prost(message, repeated, tag = "1")]

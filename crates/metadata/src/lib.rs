@@ -132,7 +132,7 @@ pub use placement::balancer::observed::{Observed, PlacementLimits};
 pub use placement::balancer::plan;
 pub use placement::balancer::step::Step;
 pub use placement::first_replicas::{Placement, founding_leaders, founding_placement};
-pub use placement::recovery::next_recovery_step;
+pub use placement::recovery::{next_recovery_step, plan_replacement};
 pub use placement::rows::{QUEUES_PER_PARTITION, partition_rows};
 pub use placement::spread::{FIFO_SPREAD, SPREAD_MAX, home_partition, spread};
 pub use reconcile::LOST_AND_FOUND;

@@ -385,6 +385,11 @@ impl RaftNode {
         Ok(())
     }
 
+    /// Keeps the stale replicas of `groups` from resuming by themselves, until the node restarts.
+    pub fn hold_stale_replicas(&self, groups: &[u64]) {
+        recovery::hold(&self.directory, &self.remembered, groups);
+    }
+
     /// The replicas that are open on this node; `None` while some are still to be opened.
     pub fn survivors(&self) -> Option<Vec<Survivor>> {
         recovery::survivors(&self.directory, &self.remembered, &self.log).map(recovery::from_wire)
@@ -399,7 +404,7 @@ impl RaftNode {
         &self,
         order: wire::ContinueAloneRequest,
     ) -> Result<Option<wire::RecoveredLog>, String> {
-        recovery::outcome(recovery::continue_alone(&self.directory, order).await)
+        recovery::outcome(recovery::continue_alone(&self.directory, &self.remembered, order).await)
     }
 
     /// Stops the local replica of a group that a forced recovery has left out. It is then among the

@@ -196,6 +196,7 @@ fn recovery_failed(error: &RecoveryError) -> Status {
         | RecoveryError::Unreplicable(_)
         | RecoveryError::Replica { .. }
         | RecoveryError::Refused { .. }
+        | RecoveryError::Several(_)
         | RecoveryError::Node(_) => Status::failed_precondition(text),
     }
 }

@@ -21,6 +21,7 @@ use crate::metadata::placement_changes::PlacementChanges;
 use crate::partition::{Expirations, FullQueues, Wakeups};
 use crate::ports::{Clock, CollectorSlot, Entropy};
 use crate::queue_reports::QueueReports;
+use crate::recovery::empty_replicas::EmptyReplicas;
 use crate::router::Router;
 use crate::turn_requests::TurnRequests;
 
@@ -70,6 +71,8 @@ pub struct ClusterView {
     pub snapshots: HeldSnapshots,
     /// Counts the changes of placement that this node has begun as metadata leader.
     pub placement_changes: PlacementChanges,
+    /// The replicas that a recovery recreates empty on this node.
+    pub empty_replicas: EmptyReplicas,
 }
 
 impl ClusterView {

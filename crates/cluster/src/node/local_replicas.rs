@@ -168,6 +168,7 @@ impl LocalReplicas {
             }
             match role {
                 Role::Joining => {}
+                Role::Voter if self.view.empty_replicas.contains(group, replica) => {}
                 Role::Abandoned | Role::Damaged => continue,
                 Role::Voter | Role::Leaving => {
                     // A voter without records has lost them. It must not vote again.
@@ -275,7 +276,11 @@ impl LocalReplicas {
         let placed = self.view.catalogue.replicas_on(self.settings.node);
         for (group, (replica, _)) in placed {
             let what = "the replica is missing from this node's corrupted log";
-            if open.get(&group) != Some(&replica.0) && !self.report(group, replica, what).await {
+            let is_new = self.view.empty_replicas.contains(group, replica);
+            if !is_new
+                && open.get(&group) != Some(&replica.0)
+                && !self.report(group, replica, what).await
+            {
                 return false;
             }
         }

@@ -554,6 +554,21 @@ impl NodeCalls for PeerRequestHandler {
         })
     }
 
+    fn replace_replicas(
+        &self,
+        request: wire::ReplaceReplicasRequest,
+    ) -> BoxFuture<'_, wire::ReplaceReplicasResponse> {
+        Box::pin(self.view.replace_replicas_here(request))
+    }
+
+    fn allow_empty_replica(
+        &self,
+        request: wire::AllowEmptyReplicaRequest,
+    ) -> BoxFuture<'_, wire::AllowEmptyReplicaResponse> {
+        self.view.empty_replicas.allow(request);
+        Box::pin(std::future::ready(wire::AllowEmptyReplicaResponse {}))
+    }
+
     fn describe(&self, request: wire::DescribeRequest) -> BoxFuture<'_, wire::DescribeResponse> {
         use wire::describe_response::Result as Answer;
         Box::pin(async move {

@@ -154,6 +154,7 @@ impl Node {
             turn_requests: TurnRequests::default(),
             collector: Default::default(),
             placement_changes: PlacementChanges::default(),
+            empty_replicas: Default::default(),
         });
         let dissemination = Arc::new(Dissemination {
             view: Arc::clone(&view),

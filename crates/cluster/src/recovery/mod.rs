@@ -4,28 +4,30 @@
 //! operator names the lost nodes. All others have to answer, since one that is silent may have the most complete
 //! copy of a group.
 //!
+//! Stale replicas may resume their group by themselves at any moment. So the nodes first hold the stale replicas of the
+//! groups to be recovered, and only what the nodes report after that decides.
+//!
 //! Each group that cannot go on does so from the most complete copy that is left, which becomes its only voter: the
 //! metadata first, which are then told that the lost nodes are given up. The groups get new replicas as after any other
 //! loss. Each step may be repeated, so a recovery that was cut short goes on when it is asked for again.
 
+pub mod empty_replicas;
+mod error;
 mod outlook;
+mod placement;
 pub mod report;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use hikyaku_metadata::{
-    ClusterRecord, Command, GroupKey, MoveStepError, NodeState, ReplicaDamaged, ReplicaId,
-    Replicas, Reply, Role, SetNodeState, SetNodeStateError, StartMoveError, TypedCommand,
-    next_recovery_step,
-};
+use hikyaku_metadata::{ClusterRecord, GroupKey, ReplicaId, Role};
 use hikyaku_proto::node::{ContinueAloneRequest, RecoveredLog};
-use hikyaku_raft::PeerError;
 use tokio::time::Instant;
 
 use crate::node::Node;
 use crate::state_machines::{group_number, group_with_number};
+pub use error::RecoveryError;
 use outlook::{Copy, Outlook, outlook};
 use report::Rollback;
 
@@ -40,12 +42,6 @@ const SETTLE_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Groups that are recovered at once.
 const GROUPS_AT_ONCE: usize = 8;
-
-/// Steps of one group after which something else keeps changing its replicas.
-const STEPS_MAX: usize = 100;
-
-/// How often the metadata are asked to give up the lost nodes.
-const GIVE_UP_ATTEMPTS: usize = 10;
 
 /// What an operator orders.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -71,6 +67,15 @@ pub struct RecoveredGroup {
     pub lost_entries: Option<u64>,
 }
 
+/// What is left of the groups, and which of them need a recovery.
+struct Plan {
+    copies: BTreeMap<GroupKey, Vec<Copy>>,
+    /// The groups that cannot go on, the metadata first, each with its most complete copy.
+    stuck: Vec<(GroupKey, Option<Copy>)>,
+    /// The groups that have one voter already.
+    alone: Vec<(GroupKey, Copy)>,
+}
+
 impl RecoveredGroup {
     fn record(&mut self, log: Option<RecoveredLog>) {
         if let (Some((_, last_index)), Some(log)) = (&mut self.from, log) {
@@ -78,70 +83,6 @@ impl RecoveredGroup {
             self.lost_entries = Some(log.lost_entries);
         }
     }
-}
-
-/// Why nothing was recovered, or not all. The order may be given again.
-#[derive(Debug, thiserror::Error)]
-pub enum RecoveryError {
-    /// This node does not know its cluster yet.
-    #[error("this node has no cluster metadata yet")]
-    Unfounded,
-    /// This node still opens its replicas.
-    #[error(
-        "this node is still opening its replicas; if that persists, stop it and name it with `--lost` on another node"
-    )]
-    Opening,
-    /// A lost node is no member.
-    #[error("there is no node {0:016x}")]
-    NoSuchNode(u64),
-    /// A node that was named as lost is there.
-    #[error("node {0:016x} is reachable, so it cannot be declared lost")]
-    NotLost(u64),
-    /// A node that may have the most complete copy of a group does not say what it has.
-    #[error(
-        "{0}; that node may hold the most complete replica of a group: start it with this release, or declare it lost with `--lost`"
-    )]
-    Silent(PeerError),
-    /// All replicas of the metadata are gone.
-    #[error(
-        "no metadata replica survives; the cluster can only be restored from a backup of its volumes"
-    )]
-    MetadataLost,
-    /// A group has no replica left, and the operator did not say that it may start without messages.
-    #[error(
-        "no replica of {0} survives; its messages are lost, and it can only be recreated empty"
-    )]
-    NothingLeft(GroupKey),
-    /// No node can take a replica of the group.
-    #[error("no node can host a replica of {0}")]
-    NoPlace(GroupKey),
-    /// The metadata can replace replicas only beside one that it lists as intact.
-    #[error(
-        "{0} runs on one replica that the metadata does not list as intact, so it cannot be replicated; back up the cluster and rebuild it"
-    )]
-    Unreplicable(GroupKey),
-    /// A replica could not be made the only voter of its group.
-    #[error("{group} has not recovered yet: {reason}")]
-    Replica {
-        /// The group.
-        group: GroupKey,
-        /// What its node said.
-        reason: String,
-    },
-    /// The metadata have no leader, or none for long enough.
-    #[error("the metadata group is not available yet")]
-    Metadata,
-    /// The metadata refused a step.
-    #[error("the metadata leader rejected a recovery step for {group}: {reason}")]
-    Refused {
-        /// The group.
-        group: GroupKey,
-        /// Their answer.
-        reason: String,
-    },
-    /// The metadata refused to decommission a node.
-    #[error(transparent)]
-    Node(#[from] SetNodeStateError),
 }
 
 impl Node {
@@ -156,32 +97,12 @@ impl Node {
         order: &RecoveryOrder,
     ) -> Result<Vec<RecoveredGroup>, RecoveryError> {
         let cluster = self.catalogue().cluster().ok_or(RecoveryError::Unfounded)?;
-        let copies = self.copies(&cluster, &order.lost).await?;
-        let (mut stuck, mut alone) = (Vec::new(), Vec::new());
-        for group in self.catalogue().groups().into_keys() {
-            let copies = copies.get(&group).map(Vec::as_slice).unwrap_or_default();
-            match outlook(copies) {
-                Outlook::GoesOn(copy) => {
-                    if copy.is_only_voter() {
-                        alone.push((group, copy));
-                    }
-                }
-                // Such a replica could not be told to step aside, and might later elect a second leader.
-                Outlook::Stuck(_)
-                    if group == GroupKey::Metadata
-                        && let Some(copy) = copies.iter().find(|copy| copy.fails_to_open()) =>
-                {
-                    let reason = blocked_by(copy.node, "its replica fails to open");
-                    return Err(RecoveryError::Replica { group, reason });
-                }
-                Outlook::Stuck(copy) => stuck.push((group, Some(copy.clone()))),
-                Outlook::Lost if group == GroupKey::Metadata => {
-                    return Err(RecoveryError::MetadataLost);
-                }
-                Outlook::Lost if order.plan_only || order.start_empty => stuck.push((group, None)),
-                Outlook::Lost => return Err(RecoveryError::NothingLeft(group)),
-            }
-        }
+        self.check_lost(&cluster, &order.lost).await?;
+        let Plan {
+            copies,
+            stuck,
+            alone,
+        } = self.plan_and_hold(&cluster, order).await?;
         let recovered = stuck.iter().map(|(group, copy)| RecoveredGroup {
             group: *group,
             from: copy.as_ref().map(|copy| {
@@ -222,83 +143,152 @@ impl Node {
         // those must not be placed on nodes that never come back.
         let mut places = Vec::new();
         for (group, copy) in &stuck {
-            places.push(match copy {
+            places.push(match copy.as_ref().or_else(|| failed_copy(*group)) {
                 Some(copy) => {
-                    // Metadata that was rolled back may not list it, and can add it only beside an intact replica.
-                    self.register(*group, copy.place()).await?;
-                    copy.place()
+                    // Metadata that was rolled back may not list it, and its node may then drop it.
+                    self.register(*group, copy.place()).await;
+                    Ok(copy.place())
                 }
-                None => match failed_copy(*group) {
-                    Some(copy) => copy.place(),
-                    None => self.place_anew(*group, &cluster, lost).await?,
-                },
+                None => self.place_anew(*group, lost).await,
             });
         }
-        self.give_up(lost).await?;
         // A group that fails must not keep the others from recovering.
-        let mut outcome = Ok(());
-        // Only the first error is returned.
-        let log = |error: &RecoveryError| tracing::warn!(%error, "failed to recover a group");
+        let mut failures = BTreeMap::new();
+        match self.give_up(lost).await {
+            Err(error @ RecoveryError::Node(_)) => {
+                failures.insert(GroupKey::Metadata, error);
+            }
+            given_up => given_up?,
+        }
         for (group, copy) in alone {
-            let finished = self.finish(group, copy, &copies[&group], lost).await;
-            outcome = outcome.and(finished.inspect_err(log));
+            if let Err(error) = self.finish(group, &copy, &copies[&group], lost).await {
+                failures.insert(group, error);
+            }
         }
         let work = stuck.into_iter().zip(places).enumerate();
         let work = work.map(|(position, ((group, copy), place))| async move {
-            let mut kept = None;
-            match copy.or_else(|| failed_copy(group).cloned()) {
-                Some(_) if group == GroupKey::Metadata => {}
-                Some(copy) => kept = self.continue_alone(group, &copy, copies).await?,
-                None => self.start_empty(group, place).await?,
-            }
-            self.keep_only(group, place)
-                .await
-                .map(|()| (position, kept))
+            let recovery = async {
+                let place = place?;
+                let mut kept = None;
+                match copy.or_else(|| failed_copy(group).cloned()) {
+                    Some(_) if group == GroupKey::Metadata => {}
+                    Some(copy) => kept = self.continue_alone(group, &copy, copies).await?,
+                    None => self.start_empty(group, place).await?,
+                }
+                self.keep_only(group, place).await.map(|()| kept)
+            };
+            (position, recovery.await)
         });
         let mut work = futures_util::stream::iter(work).buffer_unordered(GROUPS_AT_ONCE);
-        while let Some(done) = work.next().await {
-            let done = done.map(|(position, kept)| recovered[position].record(kept));
-            outcome = outcome.and(done.inspect_err(log));
+        while let Some((position, outcome)) = work.next().await {
+            match outcome {
+                Ok(kept) => recovered[position].record(kept),
+                Err(error) => {
+                    failures.insert(recovered[position].group, error);
+                }
+            }
         }
-        outcome?;
+        RecoveryError::check(failures)?;
         if let Some(rollback) = recovered.first_mut().and_then(|it| it.rollback.as_mut()) {
             rollback.complete(self.view()).await;
         }
         Ok(recovered)
     }
 
-    /// The replicas that are left, by group.
+    /// Fails if a node that was named as lost is unknown or reachable.
+    async fn check_lost(
+        &self,
+        cluster: &ClusterRecord,
+        lost: &BTreeSet<u64>,
+    ) -> Result<(), RecoveryError> {
+        if let Some(node) = lost.iter().find(|node| cluster.node(**node).is_none()) {
+            return Err(RecoveryError::NoSuchNode(*node));
+        }
+        let named = storage_members(cluster).filter(|node| lost.contains(node));
+        let probes = named.map(|node| async move { self.is_there(node).await.then_some(node) });
+        let responses = futures_util::future::join_all(probes).await;
+        let reachable = responses.into_iter().flatten().next();
+        reachable.map_or(Ok(()), |node| Err(RecoveryError::NotLost(node)))
+    }
+
+    /// Plans until the stale replicas of all groups in the plan were held before they were examined. A dry run holds none.
+    async fn plan_and_hold(
+        &self,
+        cluster: &ClusterRecord,
+        order: &RecoveryOrder,
+    ) -> Result<Plan, RecoveryError> {
+        let mut held = Vec::new();
+        // Each further round holds at least one more group.
+        loop {
+            let copies = self.copies(cluster, &order.lost, &held).await?;
+            let plan = self.plan(copies, order)?;
+            let stuck = plan.stuck.iter().map(|(group, _)| group_number(*group));
+            let unheld: Vec<u64> = stuck.filter(|group| !held.contains(group)).collect();
+            if order.plan_only || unheld.is_empty() {
+                return Ok(plan);
+            }
+            held.extend(unheld);
+        }
+    }
+
+    fn plan(
+        &self,
+        copies: BTreeMap<GroupKey, Vec<Copy>>,
+        order: &RecoveryOrder,
+    ) -> Result<Plan, RecoveryError> {
+        let (mut stuck, mut alone) = (Vec::new(), Vec::new());
+        for group in self.catalogue().groups().into_keys() {
+            let copies = copies.get(&group).map(Vec::as_slice).unwrap_or_default();
+            match outlook(copies) {
+                Outlook::GoesOn(copy) => {
+                    if copy.is_only_voter() {
+                        alone.push((group, copy.clone()));
+                    }
+                }
+                // Such a replica could not be told to step aside, and might later elect a second leader.
+                Outlook::Stuck(_)
+                    if group == GroupKey::Metadata
+                        && let Some(copy) = copies.iter().find(|copy| copy.fails_to_open()) =>
+                {
+                    let reason = blocked_by(copy.node, "its replica fails to open");
+                    return Err(RecoveryError::Replica { group, reason });
+                }
+                Outlook::Stuck(copy) => stuck.push((group, Some(copy.clone()))),
+                Outlook::Lost if group == GroupKey::Metadata => {
+                    return Err(RecoveryError::MetadataLost);
+                }
+                Outlook::Lost if order.plan_only || order.start_empty => stuck.push((group, None)),
+                Outlook::Lost => return Err(RecoveryError::NothingLeft(group)),
+            }
+        }
+        Ok(Plan {
+            copies,
+            stuck,
+            alone,
+        })
+    }
+
+    /// The replicas that are left, by group. Each node first holds its stale replicas of the groups `held`.
     async fn copies(
         &self,
         cluster: &ClusterRecord,
         lost: &BTreeSet<u64>,
+        held: &[u64],
     ) -> Result<BTreeMap<GroupKey, Vec<Copy>>, RecoveryError> {
-        if let Some(node) = lost.iter().find(|node| cluster.node(**node).is_none()) {
-            return Err(RecoveryError::NoSuchNode(*node));
-        }
-        let members = cluster
-            .nodes
-            .iter()
-            .filter(|it| it.is_member() && it.storage);
-        let members = members.map(|record| record.node);
+        let members = storage_members(cluster).filter(|node| !lost.contains(node));
         let asked = members.map(|node| async move {
-            if lost.contains(&node) {
-                return if self.is_there(node).await {
-                    Err(RecoveryError::NotLost(node))
-                } else {
-                    Ok((node, Vec::new()))
-                };
-            }
             let survivors = match self.raft() {
                 Some(raft) if node == self.id() => {
-                    raft.survivors().ok_or(RecoveryError::Opening)?
+                    raft.hold_stale_replicas(held);
+                    raft.survivors().ok_or(RecoveryError::Opening)
                 }
                 Some(_) | None => {
-                    let survivors = self.view().peers.survivors(node, ANSWER_LIMIT).await;
-                    survivors.map_err(RecoveryError::Silent)?
+                    let peers = &self.view().peers;
+                    let request = peers.hold_and_list_survivors(node, held.to_vec(), ANSWER_LIMIT);
+                    request.await.map_err(RecoveryError::Silent)
                 }
             };
-            Ok((node, survivors))
+            survivors.map(|survivors| (node, survivors))
         });
         let mut copies: BTreeMap<GroupKey, Vec<Copy>> = BTreeMap::new();
         for answer in futures_util::future::join_all(asked).await {
@@ -380,101 +370,6 @@ impl Node {
         Ok(())
     }
 
-    /// Goes on where an earlier order was cut short: the replica became the only voter, and the metadata still place
-    /// others on lost nodes, or list voters that were left out.
-    async fn finish(
-        &self,
-        group: GroupKey,
-        copy: &Copy,
-        copies: &[Copy],
-        lost: &BTreeSet<u64>,
-    ) -> Result<(), RecoveryError> {
-        let members = self.replicas(group).await?.members;
-        let is_listed_voter = |copy: &Copy| {
-            let member = members.get(&copy.place().0);
-            member.is_some_and(|member| member.role == Role::Voter)
-        };
-        let mut left_out = copies.iter().filter(|other| other.is_left_out_by(copy));
-        let lists_left_out = is_listed_voter(copy) && left_out.any(is_listed_voter);
-        if lists_left_out || members.values().any(|member| lost.contains(&member.node)) {
-            self.keep_only(group, copy.place()).await?;
-        }
-        Ok(())
-    }
-
-    /// Has the metadata know that a replica, the only voter of its group, is the only intact one.
-    async fn keep_only(
-        &self,
-        group: GroupKey,
-        kept: (ReplicaId, u64),
-    ) -> Result<(), RecoveryError> {
-        for _ in 0..STEPS_MAX {
-            let replicas = self.replicas(group).await?;
-            let Some(step) = next_recovery_step(group, &replicas, kept) else {
-                let role = replicas.members.get(&kept.0).map(|member| member.role);
-                return if role == Some(Role::Voter) {
-                    Ok(())
-                } else {
-                    Err(RecoveryError::Unreplicable(group))
-                };
-            };
-            self.step(group, step).await?;
-        }
-        Err(RecoveryError::Metadata)
-    }
-
-    /// Places a new replica on a node that has none of the group.
-    async fn place_anew(
-        &self,
-        group: GroupKey,
-        cluster: &ClusterRecord,
-        lost: &BTreeSet<u64>,
-    ) -> Result<(ReplicaId, u64), RecoveryError> {
-        let replicas = self.replicas(group).await?;
-        // An earlier order may have got this far.
-        let begun = replicas.members.iter();
-        let begun = begun.filter(|(_, it)| it.role == Role::Joining && !lost.contains(&it.node));
-        let begun = begun.map(|(replica, it)| (*replica, it.node)).next();
-        let kept = match begun {
-            Some(begun) => begun,
-            None => {
-                let nodes = cluster.nodes.iter();
-                let takes = nodes.filter(|it| {
-                    it.takes_replicas()
-                        && !lost.contains(&it.node)
-                        && replicas.on(it.node).is_none()
-                });
-                let load = |node| self.catalogue().replicas_on(node).len();
-                let place = takes.min_by_key(|it| load(it.node));
-                let place = place.ok_or(RecoveryError::NoPlace(group))?;
-                (ReplicaId(self.entropy().draw_nonzero_u64()), place.node)
-            }
-        };
-        let is_listed = self.register(group, kept).await?;
-        is_listed
-            .then_some(kept)
-            .ok_or(RecoveryError::NothingLeft(group))
-    }
-
-    /// Adds a replica to the metadata, unless it is listed. Returns `false` if it cannot be added.
-    async fn register(
-        &self,
-        group: GroupKey,
-        kept: (ReplicaId, u64),
-    ) -> Result<bool, RecoveryError> {
-        for _ in 0..STEPS_MAX {
-            let replicas = self.replicas(group).await?;
-            if replicas.members.contains_key(&kept.0) {
-                return Ok(true);
-            }
-            match next_recovery_step(group, &replicas, kept) {
-                Some(step) => self.step(group, step).await?,
-                None => return Ok(false),
-            }
-        }
-        Err(RecoveryError::Metadata)
-    }
-
     /// Makes a new, empty replica the only voter of its group.
     async fn start_empty(
         &self,
@@ -498,65 +393,14 @@ impl Node {
         }
         Ok(())
     }
+}
 
-    /// Replaces what is left of the lost nodes' replicas, and refuses these nodes from now on.
-    async fn give_up(&self, lost: &BTreeSet<u64>) -> Result<(), RecoveryError> {
-        let mut refusal = RecoveryError::Metadata;
-        for _ in 0..GIVE_UP_ATTEMPTS {
-            self.wait_for_metadata().await?;
-            for (group, replicas) in self.catalogue().groups() {
-                let members = replicas.members.into_iter();
-                for (replica, _) in members.filter(|(_, it)| lost.contains(&it.node)) {
-                    let damaged = Command::ReplicaDamaged(ReplicaDamaged { group, replica });
-                    self.step(group, damaged).await?;
-                }
-            }
-            match self.decommission(lost).await {
-                // Until the metadata refuse a lost node, they may place another replica there, which then seems needed.
-                Err(too_few @ RecoveryError::Node(SetNodeStateError::TooFewNodes { .. })) => {
-                    refusal = too_few;
-                }
-                decommissioned => return decommissioned,
-            }
-        }
-        Err(refusal)
-    }
-
-    async fn decommission(&self, nodes: &BTreeSet<u64>) -> Result<(), RecoveryError> {
-        for node in nodes {
-            let state = NodeState::Decommissioning;
-            self.ask_metadata(SetNodeState { node: *node, state })
-                .await??;
-        }
-        Ok(())
-    }
-
-    /// The replicas as the metadata know them now.
-    async fn replicas(&self, group: GroupKey) -> Result<Replicas, RecoveryError> {
-        let barrier = self.control().barrier().await;
-        barrier.map_err(|_| RecoveryError::Metadata)?;
-        let replicas = self.catalogue().replicas(group);
-        replicas.ok_or(RecoveryError::Unfounded)
-    }
-
-    /// Takes a step. One that came too late is decided again from what is known then.
-    async fn step(&self, group: GroupKey, command: Command) -> Result<(), RecoveryError> {
-        let reason = match self.ask_metadata(command).await? {
-            Reply::MoveStarted(Err(StartMoveError::Stale(_)))
-            | Reply::MoveStepped(Err(MoveStepError::Stale(_)))
-            | Reply::MoveStarted(Ok(_))
-            | Reply::MoveStepped(Ok(_)) => return Ok(()),
-            Reply::MoveStarted(Err(error)) => error.to_string(),
-            Reply::MoveStepped(Err(error)) => error.to_string(),
-            other => format!("{other:?}"),
-        };
-        Err(RecoveryError::Refused { group, reason })
-    }
-
-    async fn ask_metadata<C: TypedCommand>(&self, command: C) -> Result<C::Reply, RecoveryError> {
-        let reply = self.control().execute(command).await;
-        reply.map_err(|_| RecoveryError::Metadata)
-    }
+fn storage_members(cluster: &ClusterRecord) -> impl Iterator<Item = u64> {
+    let members = cluster
+        .nodes
+        .iter()
+        .filter(|record| record.is_member() && record.storage);
+    members.map(|record| record.node)
 }
 
 /// Adds the node and the remedy to a reason that does not have them yet.

@@ -62,7 +62,7 @@ fn partition_of(queue: &QueueRecord) -> PartitionId {
 }
 
 /// Creates two queues in different partitions, each with the message 1.
-async fn two_queues(node: &Node) -> [Arc<QueueRecord>; 2] {
+pub async fn two_queues(node: &Node) -> [Arc<QueueRecord>; 2] {
     until("the node is ready", || node.is_ready()).await;
     let first = queue(node, "first", false).await;
     for number in 0..20 {

@@ -8,6 +8,7 @@ mod connectivity;
 mod consumption;
 mod descriptor_pauses;
 mod digests;
+mod empty_partitions;
 mod encryption;
 mod entries;
 mod event_sources;

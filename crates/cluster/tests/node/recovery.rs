@@ -8,18 +8,19 @@ use std::task::Poll;
 use std::time::Duration;
 
 use hikyaku_cluster::{Node, RecoveredGroup, RecoveryError, RecoveryOrder};
-use hikyaku_metadata::{Command, GroupKey, NodeState, ReplicaDamaged, Role};
+use hikyaku_metadata::{Command, GroupKey, NodeState, ReplicaDamaged, ReplicaId, Role};
 use hikyaku_queue::PartitionId;
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{NodeBuilder, Wires};
 use hikyaku_test_support::wait::{Wait, retry};
 
+use super::failed_replicas::two_queues;
 use super::membership::{
     join, wait_for_record, wait_until_on, wait_until_replicated, wait_until_spread,
 };
 use super::support::{
-    Expect, bodies, cluster, disks, lose, lose_all, message, queue, receive_all, send,
-    start_founders, up_to,
+    Expect, bodies, cluster, disks, drain, lose, lose_all, message, queue, receive_all, send,
+    start_founders, try_send, up_to,
 };
 
 pub fn order(lost: &[u64]) -> RecoveryOrder {
@@ -270,4 +271,117 @@ async fn a_partition_without_any_replica_starts_anew_when_the_operator_says_so()
         .map(|it| it.role == Role::Voter)
         .collect();
     assert_eq!(roles, BTreeSet::from([true]));
+}
+
+const PARTITIONS: [GroupKey; 2] = [
+    GroupKey::Partition(PartitionId(0)),
+    GroupKey::Partition(PartitionId(1)),
+];
+
+async fn mark_damaged(node: &Node, group: GroupKey, replica: ReplicaId) {
+    let reply = node.control().execute(ReplicaDamaged { group, replica });
+    reply.await.expect("answered").expect("marked");
+}
+
+/// Marks all replicas of all partitions as damaged, and loses the nodes 2 and 3.
+async fn leave_damaged_replicas(wires: &Wires, mut nodes: Vec<Arc<Node>>) -> Arc<Node> {
+    tokio::time::sleep(Duration::from_secs(2)).await;
+    let left = nodes.remove(0);
+    for group in PARTITIONS {
+        let replicas = left.catalogue().replicas(group).expect("placed");
+        for replica in replicas.members.into_keys() {
+            mark_damaged(&left, group, replica).await;
+        }
+    }
+    lose_all(wires, nodes).await;
+    left
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_survivor_that_the_metadata_has_given_up_is_replicated_again() {
+    let wires = Wires::default();
+    let nodes = cluster(&wires, &disks()).await;
+    let queues = two_queues(&nodes[0]).await;
+    for group in PARTITIONS {
+        mark_damaged(&nodes[0], group, ReplicaId(1)).await;
+    }
+    wait_until_replicated(&nodes[0]).await;
+    let left = leave_damaged_replicas(&wires, nodes).await;
+
+    left.recover(&order(&[2, 3])).await.expect("recovered");
+
+    let new = join(&wires, 4, &Arc::new(SimDisk::new(4))).await;
+    wait_until_on(&left, [1, 4]).await;
+    for queue in queues {
+        assert_eq!(drain(&new, &queue).await, [1]);
+    }
+}
+
+/// The first replicas have the ids of their nodes, and the metadata never adds such an id.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn every_partition_that_cannot_be_replicated_is_named_and_serves() {
+    let wires = Wires::default();
+    let nodes = cluster(&wires, &disks()).await;
+    let queues = two_queues(&nodes[0]).await;
+    let left = leave_damaged_replicas(&wires, nodes).await;
+
+    for _ in 0..2 {
+        let error = left.recover(&order(&[2, 3])).await.expect_err("fails");
+        let error = error.to_string();
+        for part in ["partition 0", "partition 1", "cannot be replicated"] {
+            assert!(error.contains(part), "{error}");
+        }
+    }
+    for queue in queues {
+        assert_eq!(drain(&left, &queue).await, [1]);
+    }
+}
+
+/// Nodes 1 and 2 are stale and wait for node 3. The recovery begins as node 3 returns.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_recovery_loses_no_write_of_a_group_that_resumes_by_itself_meanwhile() {
+    const SETTLED: Duration = Duration::from_secs(20);
+    for delay_ms in [0, 100, 200, 300, 500] {
+        let wires = Wires::default();
+        let disks = disks();
+        let mut nodes = cluster(&wires, &disks).await;
+        let orders = queue(&nodes[0], "orders", false).await;
+        tokio::time::sleep(SETTLED).await;
+        let images = [0, 1].map(|position| Arc::new(disks[position].image()));
+        send(&nodes[0], &orders, vec![message(0)]).await;
+        tokio::time::sleep(SETTLED).await;
+        let third = nodes.remove(2);
+        lose_all(&wires, nodes).await;
+        // Node 3 tells each of the two that it is stale.
+        let first = join(&wires, 1, &images[0]).await;
+        tokio::time::sleep(SETTLED).await;
+        lose(&wires, first).await;
+        let second = join(&wires, 2, &images[1]).await;
+        tokio::time::sleep(SETTLED).await;
+        lose_all(&wires, [second, third]).await;
+        let first = join(&wires, 1, &Arc::new(images[0].image())).await;
+        let second = join(&wires, 2, &Arc::new(images[1].image())).await;
+        tokio::time::sleep(SETTLED).await;
+        let third = join(&wires, 3, &Arc::new(disks[2].image())).await;
+
+        let recovery = async {
+            tokio::time::sleep(Duration::from_millis(delay_ms)).await;
+            third.recover(&order(&[])).await.expect("recovered");
+        };
+        let mut acknowledged = BTreeSet::from([0]);
+        let sends = async {
+            for number in 1..=250 {
+                let sent = try_send(&first, &orders, vec![message(number)]).await;
+                acknowledged.extend(sent.map(|_| number));
+                tokio::time::sleep(Duration::from_millis(40)).await;
+            }
+        };
+        tokio::join!(recovery, sends);
+
+        wait_until_on(&third, [1, 2, 3]).await;
+        let received = BTreeSet::from_iter(drain(&third, &orders).await);
+        let lost = &acknowledged - &received;
+        assert!(lost.is_empty(), "after {delay_ms} ms: {lost:?} are lost");
+        lose_all(&wires, [first, second, third]).await;
+    }
 }

@@ -1,11 +1,14 @@
 //! Fits the metadata to a group that goes on from one replica, after an operator gave up the others.
 
 use crate::command::Command;
+use crate::command::cluster::set_node_state::SetNodeState;
 use crate::command::replica::abandon_move::AbandonMove;
 use crate::command::replica::replica_damaged::ReplicaDamaged;
 use crate::command::replica::replica_promoted::ReplicaPromoted;
 use crate::command::replica::replica_removed::ReplicaRemoved;
-use crate::command::replica::start_move::StartMove;
+use crate::command::replica::start_move::{StartMove, StartMoveError};
+use crate::record::cluster::ClusterRecord;
+use crate::record::node::NodeState;
 use crate::record::replicas::{GroupKey, Member, ReplicaId, Replicas, Role};
 
 /// The next command that leads to `kept`, a replica on `node`, being the only intact replica of the group; `None` when it
@@ -28,7 +31,7 @@ pub fn next_recovery_step(
         })
     };
     let abandon = || Command::AbandonMove(AbandonMove { group, version });
-    let is_gone = |member: &Member| matches!(member.role, Role::Damaged | Role::Abandoned);
+    let is_gone = Member::is_given_up;
     let Some(known) = replicas.members.get(&kept) else {
         // It can be added when nothing else changes and its node has no other replica.
         if replicas.joining().or(replicas.leaving()).is_some() {
@@ -70,4 +73,58 @@ pub fn next_recovery_step(
     let mut members = replicas.members.iter();
     let (other, _) = members.find(|(id, member)| **id != kept && !is_gone(member))?;
     Some(damage(*other))
+}
+
+/// The commands that make `kept`, a replica on `node`, the only member of a group whose members are all damaged or
+/// abandoned. A cordoned node stays cordoned.
+///
+/// The commands must be applied as one log entry, because the group has no voter in between. If the members have
+/// changed by then, the commands remove the last member only if they also add `kept`.
+///
+/// # Errors
+/// Why the metadata would not add `kept`.
+pub fn plan_replacement(
+    cluster: &ClusterRecord,
+    group: GroupKey,
+    replicas: &Replicas,
+    (kept, node): (ReplicaId, u64),
+) -> Result<Vec<Command>, StartMoveError> {
+    if cluster.node(kept.0).is_some() {
+        return Err(StartMoveError::ReplicaKnown(kept));
+    }
+    let host = cluster.node(node).ok_or(StartMoveError::NoSuchNode(node))?;
+    if !host.keeps_replicas() {
+        let state = host.state;
+        return Err(StartMoveError::NodeNotActive { node, state });
+    }
+    if !replicas.members.values().all(Member::is_given_up) {
+        return Err(StartMoveError::Moving);
+    }
+    let set_state = |state| Command::SetNodeState(SetNodeState { node, state });
+    // Also for an active node, which an operator may cordon before the entry is applied.
+    let mut commands = vec![set_state(NodeState::Active)];
+    let mut version = replicas.version;
+    for replica in replicas.members.keys().copied() {
+        commands.push(Command::ReplicaRemoved(ReplicaRemoved {
+            group,
+            replica,
+            version,
+        }));
+        version += 1;
+    }
+    commands.extend([
+        Command::StartMove(StartMove {
+            group,
+            version,
+            add: Some((kept, node)),
+            remove: None,
+        }),
+        Command::ReplicaPromoted(ReplicaPromoted {
+            group,
+            replica: kept,
+            version: version + 1,
+        }),
+        set_state(host.state),
+    ]);
+    Ok(commands)
 }

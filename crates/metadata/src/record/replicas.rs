@@ -107,6 +107,13 @@ pub enum MoveStepError {
     NothingToAbandon,
 }
 
+impl Member {
+    /// Whether the replica is damaged or abandoned, and thus waits to be dropped.
+    pub fn is_given_up(&self) -> bool {
+        matches!(self.role, Role::Damaged | Role::Abandoned)
+    }
+}
+
 impl Replicas {
     /// The replica on that node.
     pub fn on(&self, node: u64) -> Option<(ReplicaId, Member)> {

@@ -4,7 +4,7 @@ use crate::harness::Cluster;
 use crate::moves;
 use hikyaku_metadata::{
     Command, GroupKey, JoinNode, Member, NodeState, ReplicaDamaged, ReplicaId, ReplicaRemoved,
-    Reply, Role, StartMove, next_recovery_step,
+    Reply, Role, StartMove, next_recovery_step, plan_replacement,
 };
 use hikyaku_queue::PartitionId;
 use proptest::collection::vec;
@@ -161,5 +161,51 @@ proptest! {
             let role = Role::Voter;
             assert_eq!(recover(&mut cluster, (replica, node)), [(replica, Member { node, role })]);
         }
+    }
+
+    #[test]
+    fn damaged_replicas_are_replaced_in_one_entry_that_is_harmless_when_late(
+        earlier in vec(moves::command(), 0..40),
+        removed_meanwhile in proptest::option::of(any::<Index>()),
+        choice in any::<Index>(),
+    ) {
+        let mut cluster = Cluster::founded();
+        for command in earlier {
+            cluster.ask(1, command);
+        }
+        let group = GROUP;
+        let members = cluster.metadata.replicas(group).unwrap().members.clone();
+        let ids: Vec<ReplicaId> = members.into_keys().collect();
+        for &replica in &ids {
+            cluster.ask(1, Command::ReplicaDamaged(ReplicaDamaged { group, replica }));
+        }
+        let record = cluster.metadata.cluster().unwrap().clone();
+        let node = choice.get(&record.nodes).node;
+        let replicas = cluster.metadata.replicas(group).unwrap().clone();
+        let Ok(commands) = plan_replacement(&record, group, &replicas, (NEW, node)) else {
+            assert!(!record.node(node).unwrap().keeps_replicas());
+            return Ok(());
+        };
+        let removed = removed_meanwhile.map(|position| *position.get(&ids));
+        let has_voter_besides = |removed: &ReplicaId| {
+            let mut members = replicas.members.iter();
+            members.any(|(id, member)| id != removed && member.role == Role::Damaged)
+        };
+        let removed = removed.filter(has_voter_besides);
+        if let Some(replica) = removed {
+            let version = replicas.version;
+            cluster.ask(1, Command::ReplicaRemoved(ReplicaRemoved { group, replica, version }));
+        }
+
+        for _ in 0..2 {
+            cluster.ask_all(1, commands.clone());
+            cluster.metadata.validate();
+        }
+
+        let after = cluster.metadata.cluster().unwrap();
+        assert_eq!(after.node(node), record.node(node));
+        let members = &cluster.metadata.replicas(group).unwrap().members;
+        let voter = Member { node, role: Role::Voter };
+        assert!(removed.is_some() || members.iter().eq([(&NEW, &voter)]), "{members:?}");
     }
 }

@@ -136,16 +136,19 @@ impl FailedReplica {
     }
 
     /// Makes the replica the only voter of its group, with all that it can apply. Its owner then opens it again.
-    /// Returns `None` if an earlier call has done so.
+    /// Returns `None` if an earlier call has done so. `clear_marks` runs before the replica can be opened, which would
+    /// otherwise be taken for stale again.
     pub async fn continue_alone(
         &self,
         takeover: Takeover,
+        clear_marks: impl FnOnce(),
     ) -> io::Result<Option<wire::RecoveredLog>> {
         let stopped = self.stopped.lock().await;
         if !stopped.log.is_lost() {
             return Ok(None);
         }
         let recovered = stopped.become_only_voter(takeover).await?;
+        clear_marks();
         stopped.log.reinstate();
         Ok(Some(recovered))
     }

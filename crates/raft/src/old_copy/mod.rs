@@ -30,7 +30,7 @@
 //! the old ones vote only for a candidate whose log reaches as far as the furthest of all, and in a term
 //! above all that any node remembers, so that no term and no log position is used twice. What was confirmed
 //! beyond that copy is on no disk any longer; the log of each node says how much that may be. While a voter
-//! is missing the group waits for it: it may have more.
+//! is missing the group waits for it: it may have more. A forced recovery stops such a start before it chooses a replica.
 //!
 //! **One stale replica makes the volume stale** ([`volume`]). The nodes that respond may have missed the latest entries
 //! of a group, and still know from another group that the volume is an image. So every query covers all replicas of the
@@ -421,13 +421,14 @@ impl Checker {
         if let CopyStatus::Restarting { from } = core.participation.status() {
             core.participation.needs_comparison.send_replace(false);
             let caught_up = here.last >= Some(from) && is_durable(&core.log).await;
-            if caught_up {
+            let has_resumed = caught_up && core.participation.resume(CopyStatus::Current);
+            if has_resumed {
                 tracing::info!(group = core.id, "a stale replica has caught up");
                 core.admit().await;
             } else if evidence.is_excluded() {
                 core.participation.set(CopyStatus::Old);
             }
-            return caught_up;
+            return has_resumed;
         }
         let all_called = self
             .peers
@@ -475,6 +476,7 @@ impl Checker {
                 core.admit().await;
                 true
             }
+            Decision::Restart { .. } if core.participation.is_held() => false,
             Decision::Restart { .. } if core.log.is_in_salvaged_log() && !evidence.is_covered() => {
                 false
             }
@@ -564,13 +566,14 @@ async fn restart(
     );
     match from {
         Some(from) if here.last < Some(from) => {
-            core.participation.set(CopyStatus::Restarting { from });
+            core.participation.resume(CopyStatus::Restarting { from });
             false
         }
-        Some(_) | None => {
+        Some(_) | None if core.participation.resume(CopyStatus::Current) => {
             core.admit().await;
             true
         }
+        Some(_) | None => false,
     }
 }
 

@@ -1,5 +1,6 @@
 //! Whether a replica takes part in its group: not before its log is known to have all that it confirmed.
 
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
@@ -46,6 +47,8 @@ impl CopyStatus {
 #[derive(Clone)]
 pub struct Participation {
     status: Arc<Mutex<CopyStatus>>,
+    /// Whether a forced recovery relies on this replica not to vote while it is stale. Set under the lock of `status`.
+    is_held: Arc<AtomicBool>,
     /// The highest entry that another replica recently reported as committed, and when.
     reported: Arc<Mutex<Option<(LogId, Instant)>>>,
     /// True while a comparison of its history with those of the other replicas is requested.
@@ -56,6 +59,7 @@ impl Participation {
     pub fn new(status: CopyStatus) -> Self {
         Self {
             status: Arc::new(Mutex::new(status)),
+            is_held: Arc::default(),
             reported: Arc::default(),
             needs_comparison: watch::Sender::new(false),
         }
@@ -67,6 +71,30 @@ impl Participation {
 
     pub fn set(&self, status: CopyStatus) {
         *self.lock() = status;
+    }
+
+    /// Keeps the replica out of a restart of its group from stale replicas, until the node restarts. A replica that is
+    /// catching up in such a restart stops.
+    pub fn hold(&self) {
+        let mut status = self.lock();
+        self.is_held.store(true, Ordering::Relaxed);
+        if matches!(*status, CopyStatus::Restarting { .. }) {
+            *status = CopyStatus::Old;
+        }
+    }
+
+    pub fn is_held(&self) -> bool {
+        self.is_held.load(Ordering::Relaxed)
+    }
+
+    /// Sets the status of a stale replica whose group restarts by itself. Returns `false` if the replica is held.
+    pub fn resume(&self, next: CopyStatus) -> bool {
+        let mut status = self.lock();
+        let is_free = !self.is_held();
+        if is_free {
+            *status = next;
+        }
+        is_free
     }
 
     /// Whether requests of other replicas are put to it.

@@ -27,8 +27,9 @@ use crate::consensus::codec;
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
 use crate::group::only_voter::{Salvage, Takeover};
+use crate::old_copy::participation::CopyStatus;
 use crate::old_copy::progress::Progress;
-use crate::old_copy::remembered::RememberedReplicas;
+use crate::old_copy::remembered::{Mark, RememberedReplicas};
 use crate::transport::peer_requests::PeerError;
 use crate::transport::peers::Peers;
 use chosen::ChosenReplica;
@@ -106,6 +107,18 @@ async fn within_fetch_limit<T>(fetch: BoxFuture<'_, io::Result<T>>) -> io::Resul
     })
 }
 
+/// Keeps the stale replicas of `groups` from resuming by themselves. They could otherwise form a majority beside the
+/// replica that a recovery chooses, and acknowledge writes that the recovery discards.
+pub fn hold(directory: &Directory, remembered: &RememberedReplicas, groups: &[u64]) {
+    for core in groups.iter().filter_map(|group| directory.group(*group)) {
+        core.participation.hold();
+        // It may have caught up far enough to look intact.
+        if core.participation.status() == CopyStatus::Old {
+            remembered.set_mark(Mark::Stale, (core.id, core.replica), true);
+        }
+    }
+}
+
 /// What this node has of all groups. `None` while it still opens its replicas: what it told then might lack the most
 /// complete one.
 pub fn survivors(
@@ -166,9 +179,10 @@ pub fn survivors(
 /// Makes a replica here the only voter of its group.
 pub async fn continue_alone(
     directory: &Directory,
+    remembered: &RememberedReplicas,
     request: wire::ContinueAloneRequest,
 ) -> wire::ContinueAloneResponse {
-    let done = recover(directory, &request).await;
+    let done = recover(directory, remembered, &request).await;
     tracing::warn!(
         group = request.group,
         replica = request.replica,
@@ -190,6 +204,7 @@ pub async fn continue_alone(
 
 async fn recover(
     directory: &Directory,
+    remembered: &RememberedReplicas,
     request: &wire::ContinueAloneRequest,
 ) -> io::Result<Option<wire::RecoveredLog>> {
     let group = request.group;
@@ -212,7 +227,12 @@ async fn recover(
         applied: failed.applied().await,
     };
     let takeover = prepare(chosen, request).await?;
-    failed.continue_alone(takeover).await
+    let clear_marks = || {
+        for mark in [Mark::Stale, Mark::Diverged] {
+            remembered.set_mark(mark, (group, replica), false);
+        }
+    };
+    failed.continue_alone(takeover, clear_marks).await
 }
 
 async fn prepare(
@@ -279,9 +299,22 @@ impl Peers {
     /// # Errors
     /// When it does not answer within `limit`, still opens its replicas, or is of an earlier release.
     pub async fn survivors(&self, node: u64, limit: Duration) -> Result<Vec<Survivor>, PeerError> {
+        self.hold_and_list_survivors(node, Vec::new(), limit).await
+    }
+
+    /// The same, after `node` has run [`RaftNode::hold_stale_replicas`](crate::RaftNode::hold_stale_replicas).
+    ///
+    /// # Errors
+    /// As [`Self::survivors`].
+    pub async fn hold_and_list_survivors(
+        &self,
+        node: u64,
+        held_groups: Vec<u64>,
+        limit: Duration,
+    ) -> Result<Vec<Survivor>, PeerError> {
         let channel = self.channel(node).ok_or(PeerError::Unknown(node))?;
         let mut client = PeerClient::new(channel);
-        let call = client.survivors(Request::new(wire::SurvivorsRequest {}));
+        let call = client.survivors(Request::new(wire::SurvivorsRequest { held_groups }));
         self.within(node, limit, call).await.map(from_wire)
     }
 
@@ -291,7 +324,7 @@ impl Peers {
             return false;
         };
         let mut client = PeerClient::new(channel);
-        let call = client.survivors(Request::new(wire::SurvivorsRequest {}));
+        let call = client.survivors(Request::new(wire::SurvivorsRequest::default()));
         match tokio::time::timeout(self.latency(node).extend(limit), call).await {
             Ok(Ok(_)) => true,
             Ok(Err(status)) => matches!(status.code(), Code::Aborted | Code::Unimplemented),

@@ -167,6 +167,12 @@ node_requests! {
 
     /// Hands leadership of a group that this node leads to another node.
     transfer_leader(TransferLeaderRequest) -> TransferLeaderResponse;
+
+    /// Replaces the damaged replicas of a group by the one that a recovery continues from; this node should lead the metadata.
+    replace_replicas(ReplaceReplicasRequest) -> ReplaceReplicasResponse;
+
+    /// Lets this node open the empty replica with which a recovery recreates a group.
+    allow_empty_replica(AllowEmptyReplicaRequest) -> AllowEmptyReplicaResponse;
 }
 
 /// A request to another node that was not answered. It may have had its effect.

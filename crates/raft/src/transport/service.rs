@@ -114,7 +114,7 @@ impl Peer for PeerService {
 
     async fn survivors(
         &self,
-        _: Request<wire::SurvivorsRequest>,
+        request: Request<wire::SurvivorsRequest>,
     ) -> Result<Response<wire::SurvivorsResponse>, Status> {
         let RequestServer {
             directory,
@@ -122,6 +122,7 @@ impl Peer for PeerService {
             log,
             ..
         } = &self.server;
+        recovery::hold(directory, remembered, &request.get_ref().held_groups);
         let survivors = recovery::survivors(directory, remembered, log);
         let opening = || Status::aborted("the node is still opening its replicas");
         survivors.map(Response::new).ok_or_else(opening)
@@ -145,7 +146,8 @@ impl Peer for PeerService {
         request: Request<wire::ContinueAloneRequest>,
     ) -> Result<Response<wire::ContinueAloneResponse>, Status> {
         let directory = &self.server.directory;
-        let answer = recovery::continue_alone(directory, request.into_inner());
+        let remembered = &self.server.remembered;
+        let answer = recovery::continue_alone(directory, remembered, request.into_inner());
         Ok(Response::new(answer.await))
     }
 }

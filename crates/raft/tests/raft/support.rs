@@ -186,6 +186,18 @@ impl NodeCalls for NoCalls {
     fn inventory(&self, _: wire::InventoryRequest) -> BoxFuture<'_, wire::InventoryResponse> {
         Box::pin(async { wire::InventoryResponse::default() })
     }
+    fn replace_replicas(
+        &self,
+        _: wire::ReplaceReplicasRequest,
+    ) -> BoxFuture<'_, wire::ReplaceReplicasResponse> {
+        Box::pin(async { wire::ReplaceReplicasResponse::default() })
+    }
+    fn allow_empty_replica(
+        &self,
+        _: wire::AllowEmptyReplicaRequest,
+    ) -> BoxFuture<'_, wire::AllowEmptyReplicaResponse> {
+        Box::pin(async { wire::AllowEmptyReplicaResponse::default() })
+    }
     fn lost_queue(&self, _: wire::LostQueueRequest) -> BoxFuture<'_, wire::LostQueueResponse> {
         Box::pin(async { wire::LostQueueResponse::default() })
     }
