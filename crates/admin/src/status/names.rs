@@ -8,6 +8,14 @@ pub fn id(node: u64) -> String {
     format!("{node:016x}")
 }
 
+/// A node's id and address. A standalone node has no address.
+pub fn id_and_address(node: &wire::Node) -> String {
+    match node.address.as_str() {
+        "" => id(node.node),
+        address => format!("{} at {address}", id(node.node)),
+    }
+}
+
 /// A cluster's id as text.
 pub fn cluster_id(bytes: &[u8]) -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()

@@ -213,11 +213,11 @@ fn silence(survey: &wire::Survey, node: &wire::Node) -> Option<String> {
 
 fn fullness(node: &wire::Node) -> Option<String> {
     let space = node.space.filter(|it| node.answers && it.refuses_sends)?;
-    let (id, free) = (names::id(node.node), names::size(space.free_bytes));
+    let name = names::id_and_address(node);
+    let free = names::size(space.free_bytes);
     Some(format!(
-        "the disk of node {id} at {} has only {free} free and accepts no new messages: receive and delete messages, \
-         or expand the disk",
-        node.address
+        "the disk of node {name} has only {free} free and accepts no new messages: receive and delete messages, \
+         or expand the disk"
     ))
 }
 

@@ -238,7 +238,7 @@ fn page(survey: &wire::Survey, problems: &[String]) -> Table {
 
 /// A node in one line.
 fn about(node: &wire::Node) -> String {
-    let mut about = format!("{} at {}: ", names::id(node.node), node.address);
+    let mut about = format!("{}: ", names::id_and_address(node));
     let (replicas, leads) = (node.replicas, node.leads);
     let role = if node.answers {
         format!("{replicas} replicas, leads {leads}")
@@ -274,6 +274,13 @@ mod tests {
         assert!(is_needlessly_unreplicated(&survey));
         survey.nodes[2].state = NodeState::Decommissioned.into();
         assert!(!is_needlessly_unreplicated(&survey));
+    }
+
+    #[test]
+    fn a_standalone_node_is_shown_without_an_address() {
+        let mut node = healthy().nodes.remove(0);
+        node.address.clear();
+        assert_eq!(about(&node), "0000000000000001: 2 replicas, leads 0");
     }
 
     #[test]

@@ -46,16 +46,28 @@ impl Recover {
             note("never start a lost node with its old volume: it could serve stale data");
         }
         if self.dry_run {
-            return print(args, &planned);
+            print(args, &planned)?;
         }
         // Also with `--yes`: after an interruption, the cluster can no longer tell what was undone.
-        note_rollback(&planned);
+        let announced = rollback_of(&planned);
+        if let Some(rollback) = announced {
+            note(rollback_text(rollback).trim_end());
+        }
+        if self.dry_run {
+            return Ok(());
+        }
         confirm(
             "force the recovery and permanently remove any lost nodes",
             self.yes,
         )?;
         request.plan_only = false;
-        print(args, &connection.recover(request).await?)
+        let recovered = connection.recover(request).await?;
+        print(args, &recovered)?;
+        let outcome = rollback_of(&recovered).map(|rollback| outcome_text(rollback, announced));
+        if let Some(text) = outcome.filter(|text| !text.is_empty()) {
+            note(text.trim_end());
+        }
+        Ok(())
     }
 }
 
@@ -86,13 +98,18 @@ fn print(args: &ConnectionArgs, recovered: &[wire::RecoveredGroup]) -> anyhow::R
             ));
         }
     }
-    note_rollback(recovered);
     Ok(())
 }
 
-fn note_rollback(recovered: &[wire::RecoveredGroup]) {
-    if let Some(rollback) = recovered.iter().find_map(|it| it.rollback.as_ref()) {
-        note(rollback_text(rollback).trim_end());
+fn rollback_of(recovered: &[wire::RecoveredGroup]) -> Option<&wire::Rollback> {
+    recovered.iter().find_map(|group| group.rollback.as_ref())
+}
+
+/// What became of the records. The warning is repeated only if the plan `announced` another rollback, or none.
+fn outcome_text(rollback: &wire::Rollback, announced: Option<&wire::Rollback>) -> String {
+    match announced {
+        Some(planned) if planned.since_ms == rollback.since_ms => records_text(rollback),
+        Some(_) | None => rollback_text(rollback),
     }
 }
 
@@ -114,6 +131,11 @@ fn rollback_text(rollback: &wire::Rollback) -> String {
             "At least {queues} queues were created since then. Routers log the names that only they know.\n"
         ));
     }
+    text + &records_text(rollback)
+}
+
+fn records_text(rollback: &wire::Rollback) -> String {
+    let mut text = String::new();
     let mut table = Table::new(&["KIND", "TENANT", "NAME", "STATE"]);
     for it in &rollback.records {
         table.row([&it.kind, &it.tenant, &it.name, &it.state].map(String::as_str));
