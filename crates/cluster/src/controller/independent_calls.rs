@@ -3,19 +3,22 @@
 //! No call waits for another, so a partition that is slow or has no leader delays only the work that needs it.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use hikyaku_raft::{Group, until_tick};
 use tokio::time::timeout;
 
-use super::INTERVAL;
 use crate::state_machines::MetadataMachine;
+
+/// How often a call is repeated while the metadata does not change.
+const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the calls that are due, until it is dropped or the replica is closed.
 ///
 /// `due` gets the keys of the running calls, and returns calls with other keys. A key becomes free when its call has ended,
-/// and the metadata has changed since the call began or [`INTERVAL`] is over. A call that achieves nothing so cannot spin.
+/// and the metadata has changed since the call began or [`INTERVAL`] is over. So a call that achieves nothing cannot spin.
 pub async fn run_independently<K: Copy + Ord, F: Future<Output = ()>>(
     group: &Group<MetadataMachine>,
     due: impl Fn(&BTreeSet<K>) -> Vec<(K, F)>,
