@@ -204,6 +204,40 @@ async fn peer_calls_of_messages(cluster: &RoutedCluster, spread: u32) -> u64 {
 }
 
 #[test]
+fn concurrent_polls_of_a_wide_queue_share_a_log_entry() {
+    const SPREAD: u32 = 4;
+    meter::run(async {
+        let cluster = RoutedCluster::start(SPREAD).await;
+        let router = &cluster.router;
+        router.create_queue(ALICE, QUEUE, SPREAD).await;
+        router.send(QUEUE, 100, "m").await;
+        // The first poll starts the probes, which offer the messages of all partitions.
+        let _first = router.begin_polls(ALICE, QUEUE, 1).await;
+        let before = applied_entries(&cluster, SPREAD);
+
+        let polls = router.begin_polls(ALICE, QUEUE, 8).await;
+
+        assert_eq!(applied_entries(&cluster, SPREAD) - before, 1);
+        for poll in polls {
+            assert_eq!(read_first_deliveries(poll).await.len(), 1);
+        }
+    });
+}
+
+/// The entries that the leaders of so many partitions have applied.
+fn applied_entries(cluster: &RoutedCluster, partitions: u32) -> u64 {
+    let applied_index = |partition| {
+        let nodes = cluster.nodes.iter();
+        let replicas = nodes.filter_map(|node| node.router().partition(partition));
+        replicas.map(|replica| replica.applied_index()).max()
+    };
+    (0..partitions)
+        .map(PartitionId)
+        .filter_map(applied_index)
+        .sum()
+}
+
+#[test]
 fn slow_consumers_keep_the_budget_and_only_written_responses_count() {
     const CONSUMERS: usize = 20;
     meter::run(async {
