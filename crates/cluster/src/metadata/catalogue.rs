@@ -49,6 +49,9 @@ pub struct Catalogue {
     /// A channel for each queue of the copy that has had a receive. It closes when the queue's partitions change,
     /// so that a change wakes no receive of another queue. Locked after `state`.
     spreads: Mutex<BTreeMap<QueueId, watch::Sender<u64>>>,
+    /// The same for queues that the copy lacks, or has in an older version than a receive. Such a channel closes when
+    /// the copy gets a record of its queue. The next change removes a channel without receivers.
+    awaited: Mutex<BTreeMap<QueueId, watch::Sender<u64>>>,
     /// Rises when nodes or replicas change.
     placed: watch::Sender<u64>,
     /// Updates on their way to the store.
@@ -85,6 +88,7 @@ impl Catalogue {
             written: tokio::sync::Mutex::new(written),
             synced: watch::Sender::default(),
             spreads: Mutex::default(),
+            awaited: Mutex::default(),
             placed: watch::Sender::default(),
             store_lags: AtomicBool::new(false),
             formats: AtomicU32::new(FormatLevel::FIRST.0),
@@ -305,7 +309,7 @@ impl Catalogue {
                         self.spreads().entry(descriptor.id).or_default().subscribe()
                     }
                     // The copy is behind the descriptor, or the queue is deleted.
-                    _ => self.synced.subscribe(),
+                    _ => self.awaited().entry(descriptor.id).or_default().subscribe(),
                 }
             };
             changes.changed().await.ok();
@@ -521,6 +525,7 @@ impl Catalogue {
         if replace_all {
             self.spreads().clear();
         }
+        self.awaited().retain(|_, channel| !channel.is_closed());
         for record in change.records {
             placed |= matches!(
                 record,
@@ -531,6 +536,9 @@ impl Catalogue {
                 && !before.descriptor.visited().eq(queue.descriptor.visited())
             {
                 self.spreads().remove(&queue.descriptor.id);
+            }
+            if let RecordChange::Queue(Update::Put(queue)) = &record {
+                self.awaited().remove(&queue.descriptor.id);
             }
             if let RecordChange::Queue(Update::Remove(queue)) = &record {
                 self.spreads().remove(queue);
@@ -548,6 +556,10 @@ impl Catalogue {
 
     fn spreads(&self) -> MutexGuard<'_, BTreeMap<QueueId, watch::Sender<u64>>> {
         self.spreads.lock_ignoring_poison()
+    }
+
+    fn awaited(&self) -> MutexGuard<'_, BTreeMap<QueueId, watch::Sender<u64>>> {
+        self.awaited.lock_ignoring_poison()
     }
 
     fn lost(&self) -> MutexGuard<'_, LostHistory> {

@@ -132,8 +132,7 @@ async fn a_task_runs_only_while_the_copy_is_confirmed() {
 
 /// Adds or replaces the queue with this id, on so many partitions.
 fn put_queue(catalogue: &Catalogue, id: u64, partitions: u32) -> Descriptor {
-    let since = catalogue.revision();
-    let revision = since + 1;
+    let revision = catalogue.revision() + 1;
     let descriptor = Descriptor {
         version: revision,
         spread: (0..partitions).map(PartitionId).collect(),
@@ -151,13 +150,28 @@ fn put_queue(catalogue: &Catalogue, id: u64, partitions: u32) -> Descriptor {
         revision,
         moves: Vec::new(),
     };
+    take_record(
+        catalogue,
+        RecordChange::Queue(Update::Put(Arc::new(record))),
+    );
+    descriptor
+}
+
+/// Takes one entry of the metadata that changes one record.
+fn take_record(catalogue: &Catalogue, record: RecordChange) {
+    let since = catalogue.revision();
+    let revision = since + 1;
     let change = Change {
         since,
         revision,
-        records: vec![RecordChange::Queue(Update::Put(Arc::new(record)))],
+        records: vec![record],
     };
-    catalogue.take(Some(change), Head::default());
-    descriptor
+    let head = Head {
+        index: revision,
+        revision,
+        digest: None,
+    };
+    catalogue.take(Some(change), head);
 }
 
 #[derive(Default)]
@@ -185,5 +199,47 @@ fn a_change_of_spread_wakes_only_the_receives_of_its_queue() {
 
     put_queue(&catalogue, 1, 4);
     assert_eq!(wake_ups.0.load(Ordering::Relaxed), 1);
+    assert!(respread.poll_unpin(&mut context).is_ready());
+}
+
+#[test]
+fn changes_of_other_queues_do_not_wake_the_receives_of_a_deleted_queue() {
+    let catalogue = Catalogue::open(Arc::new(MemoryCopy::default()));
+    let descriptor = put_queue(&catalogue, 1, 1);
+    take_record(&catalogue, RecordChange::Queue(Update::Remove(QueueId(1))));
+    let wake_ups = Arc::new(WakeUps::default());
+    let waker = Waker::from(Arc::clone(&wake_ups));
+    let mut context = Context::from_waker(&waker);
+    let mut respread = Box::pin(catalogue.respread(&descriptor));
+    assert!(respread.poll_unpin(&mut context).is_pending());
+
+    put_queue(&catalogue, 2, 1);
+    assert_eq!(wake_ups.0.load(Ordering::Relaxed), 0);
+
+    drop(respread);
+    put_queue(&catalogue, 2, 1);
+    assert!(catalogue.awaited().is_empty());
+}
+
+#[test]
+fn a_receive_that_is_ahead_of_the_copy_follows_only_its_own_queue() {
+    let catalogue = Catalogue::open(Arc::new(MemoryCopy::default()));
+    let descriptor = Descriptor {
+        version: 4,
+        spread: (0..4).map(PartitionId).collect(),
+        ..Descriptor::of_a_gone_queue(QueueId(1))
+    };
+    let wake_ups = Arc::new(WakeUps::default());
+    let waker = Waker::from(Arc::clone(&wake_ups));
+    let mut context = Context::from_waker(&waker);
+    let mut respread = std::pin::pin!(catalogue.respread(&descriptor));
+
+    // The copy first lacks the queue, and then has an older version. It never sees the receive's four partitions.
+    for (queue, expected_wake_ups) in [(2, 0), (1, 1), (2, 1), (2, 1), (1, 2)] {
+        assert!(respread.poll_unpin(&mut context).is_pending());
+        put_queue(&catalogue, queue, 1);
+        assert_eq!(wake_ups.0.load(Ordering::Relaxed), expected_wake_ups);
+    }
+
     assert!(respread.poll_unpin(&mut context).is_ready());
 }
