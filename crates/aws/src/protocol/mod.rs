@@ -17,6 +17,7 @@ use self::json::from_json;
 pub use self::kind::Protocol;
 use self::query::{Form, from_form, to_tree, to_xml};
 pub use self::reply::{Answer, Reply, ServiceError};
+use self::reply::{FIRST_BUFFER_BYTES, json_of};
 use self::rest::RestRequest;
 use crate::action::ApiAction;
 use crate::error::{AwsError, CommonCode};
@@ -54,10 +55,21 @@ impl Protocol {
     /// Writes what an action answers.
     #[must_use]
     pub fn answer(self, action: impl ApiAction, answer: &impl Answer) -> Vec<u8> {
+        self.answer_with_capacity(action, answer, FIRST_BUFFER_BYTES)
+    }
+
+    /// Like [`Self::answer`], in a buffer that starts with `capacity` bytes. A buffer that has to grow is copied.
+    #[must_use]
+    pub fn answer_with_capacity(
+        self,
+        action: impl ApiAction,
+        answer: &impl Answer,
+        capacity: usize,
+    ) -> Vec<u8> {
         match self {
-            Self::Json | Self::Json11 | Self::RestJson => answer.to_json(),
+            Self::Json | Self::Json11 | Self::RestJson => json_of(answer, capacity),
             Self::Query => {
-                let mut result = Vec::new();
+                let mut result = Vec::with_capacity(capacity);
                 to_xml(action, answer, &mut result);
                 result
             }

@@ -9,6 +9,9 @@ use super::json_text::write::to_vec;
 use super::kind::Protocol;
 use crate::error::{AwsError, ErrorShape};
 
+/// Holds the response to a single send without growing.
+pub(super) const FIRST_BUFFER_BYTES: usize = 512;
+
 /// What an operation answers: a struct with the members that JSON gives it.
 pub trait Answer: Serialize {
     /// The body of the answer in JSON.
@@ -18,8 +21,13 @@ pub trait Answer: Serialize {
 
 impl<T: Serialize> Answer for T {
     fn to_json(&self) -> Vec<u8> {
-        to_vec(self).expect("answers have string keys and a Vec takes every byte")
+        json_of(self, FIRST_BUFFER_BYTES)
     }
+}
+
+/// The body of an answer in JSON, in a buffer that starts with this capacity.
+pub(super) fn json_of(answer: &impl Serialize, capacity: usize) -> Vec<u8> {
+    to_vec(answer, capacity).expect("answers have string keys and a Vec takes every byte")
 }
 
 /// The error type of a service.

@@ -11,7 +11,7 @@ use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader, DuplexS
 use tokio::time::sleep;
 
 use crate::meter;
-use crate::requests::{signed, sqs};
+use crate::requests::{query, signed, sqs};
 use crate::routed::RoutedCluster;
 use crate::signers::ALICE;
 
@@ -39,6 +39,8 @@ struct Load {
     clients: usize,
     messages_per_call: usize,
     body_bytes: usize,
+    /// Whether receives use the Query protocol instead of JSON.
+    receives_xml: bool,
 }
 
 const SINGLE: Load = Load {
@@ -47,9 +49,10 @@ const SINGLE: Load = Load {
     clients: 1,
     messages_per_call: 1,
     body_bytes: 100,
+    receives_xml: false,
 };
 
-const LOADS: [Load; 5] = [
+const LOADS: [Load; 7] = [
     SINGLE,
     Load {
         name: "16 clients",
@@ -72,6 +75,20 @@ const LOADS: [Load; 5] = [
         name: "64 KiB",
         queue: "large",
         body_bytes: 64 << 10,
+        ..SINGLE
+    },
+    Load {
+        name: "64 KiB in XML",
+        queue: "large-xml",
+        body_bytes: 64 << 10,
+        receives_xml: true,
+        ..SINGLE
+    },
+    Load {
+        name: "batches of 16 KiB",
+        queue: "large-batches",
+        messages_per_call: 10,
+        body_bytes: 16 << 10,
         ..SINGLE
     },
 ];
@@ -105,6 +122,7 @@ impl<'a> Client<'a> {
     async fn act(&mut self, action: Action) {
         match action {
             Action::Send => self.send().await,
+            Action::Receive if self.load.receives_xml => self.receive_xml().await,
             Action::Receive => self.receive().await,
             Action::Delete => self.delete().await,
         }
@@ -136,6 +154,16 @@ impl<'a> Client<'a> {
         self.received.push(handles.collect());
     }
 
+    /// Receives one message.
+    async fn receive_xml(&mut self) {
+        let members = json!({ "QueueUrl": self.load.queue, "WaitTimeSeconds": "20" });
+        let request = query("sqs", "ReceiveMessage", &members);
+        let response = String::from_utf8(self.exchange(request).await).unwrap();
+        let (_, rest) = response.split_once("<ReceiptHandle>").unwrap();
+        let (handle, _) = rest.split_once('<').unwrap();
+        self.received.push(vec![json!({ "ReceiptHandle": handle })]);
+    }
+
     async fn delete(&mut self) {
         let handles = self.received.remove(0);
         self.call_for_each("DeleteMessage", handles).await;
@@ -158,7 +186,13 @@ impl<'a> Client<'a> {
 
     async fn call(&mut self, action: &str, mut members: Value) -> Value {
         members["QueueUrl"] = self.load.queue.into();
-        let closing = String::from_utf8(sqs(action, &members)).unwrap();
+        let body = self.exchange(sqs(action, &members)).await;
+        serde_json::from_slice(&body).unwrap_or_default()
+    }
+
+    /// Signs and sends a request that has to succeed, and returns the body of the response.
+    async fn exchange(&mut self, request: Vec<u8>) -> Vec<u8> {
+        let closing = String::from_utf8(request).unwrap();
         let unsigned = closing.replacen("Connection: close\r\n", "", 1);
         let request = signed(ALICE, "sqs", unsigned.as_bytes());
         self.connection.write_all(&request).await.unwrap();
@@ -167,12 +201,12 @@ impl<'a> Client<'a> {
         while !head.ends_with("\r\n\r\n") {
             assert!(self.connection.read_line(&mut head).await.unwrap() > 0);
         }
-        assert!(head.starts_with("HTTP/1.1 200"), "{action}: {head}");
+        assert!(head.starts_with("HTTP/1.1 200"), "{head}");
         let mut lines = head.lines();
         let length = lines.find_map(|line| line.strip_prefix("content-length: "));
         let mut body = vec![0; length.unwrap().parse().unwrap()];
         self.connection.read_exact(&mut body).await.unwrap();
-        serde_json::from_slice(&body).unwrap_or_default()
+        body
     }
 }
 

@@ -357,26 +357,28 @@ impl DiskFile for SimFile {
     fn write_vectored_at(&self, slices: &[IoSlice<'_>], offset: u64) -> io::Result<usize> {
         let mut state = self.disk.lock();
         state.admit(Operation::Write)?;
-        let mut bytes = Vec::new();
-        for slice in slices {
-            bytes.extend_from_slice(slice);
-        }
-        if state.short_writes && bytes.len() > 1 && state.random.coin() {
-            let keep = 1 + (state.random.next() as usize) % (bytes.len() - 1);
-            bytes.truncate(keep);
+        let mut length: usize = slices.iter().map(|slice| slice.len()).sum();
+        if state.short_writes && length > 1 && state.random.coin() {
+            length = 1 + (state.random.next() as usize) % (length - 1);
         }
         let free = state.free();
         let content = state.content(self.file)?;
-        let end = offset + bytes.len() as u64;
+        let end = offset + length as u64;
         if end.saturating_sub(content.seen.len() as u64) > free {
             return Err(io::Error::new(
                 io::ErrorKind::StorageFull,
                 "simulated disk is full",
             ));
         }
-        content.write(&bytes, offset as usize);
+        // The slices are not joined, because tests count the allocations of a write.
+        let mut written = 0;
+        for slice in slices {
+            let part = &slice[..slice.len().min(length - written)];
+            content.write(part, offset as usize + written);
+            written += part.len();
+        }
         state.count()?;
-        Ok(bytes.len())
+        Ok(length)
     }
 
     fn sync_data(&self) -> io::Result<()> {

@@ -6,12 +6,9 @@ use serde_json::{Error, Result};
 
 use super::strings::write_string;
 
-/// Holds the response to a single send, or to a receive of one small message, without growing.
-const FIRST_BUFFER_BYTES: usize = 512;
-
-/// The JSON text of a value. One with tuples, enum data or keys that are not strings is left to `serde_json`.
-pub(crate) fn to_vec(value: &impl Serialize) -> Result<Vec<u8>> {
-    let mut out = Vec::with_capacity(FIRST_BUFFER_BYTES);
+/// The JSON text of a value, in a buffer that starts with this capacity. A value with tuples, enum data or keys that are not strings is left to `serde_json`.
+pub(crate) fn to_vec(value: &impl Serialize, capacity: usize) -> Result<Vec<u8>> {
+    let mut out = Vec::with_capacity(capacity);
     match value.serialize(Writer(&mut out)) {
         Ok(()) => Ok(out),
         Err(_) => serde_json::to_vec(value),
@@ -235,7 +232,7 @@ mod tests {
 
     #[test]
     fn leaves_other_kinds_of_values_to_serde_json() {
-        assert_eq!(to_vec(&(1, "a")).unwrap(), br#"[1,"a"]"#);
-        assert_eq!(to_vec(&BTreeMap::from([(1, 2)])).unwrap(), br#"{"1":2}"#);
+        assert_eq!(to_vec(&(1, "a"), 0).unwrap(), br#"[1,"a"]"#);
+        assert_eq!(to_vec(&BTreeMap::from([(1, 2)]), 0).unwrap(), br#"{"1":2}"#);
     }
 }

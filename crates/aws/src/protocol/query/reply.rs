@@ -13,12 +13,16 @@ const TREE_CONTENT_TYPE: &str = "application/json";
 /// What every document begins with.
 const DECLARATION: &str = "<?xml version=\"1.0\"?>";
 
+/// Holds the elements that follow the result of an action.
+const TRAILER_BYTES: usize = 256;
+
 impl Reply {
     /// A success in XML around what `Protocol::answer` wrote; nothing for operations without output.
     #[must_use]
     pub(crate) fn xml<A: ApiAction>(request_id: &str, action: A, result: &[u8]) -> Self {
         let root = format!("{}Response", action.name());
         let body = document(&root, A::XML_NAMESPACE, |body| {
+            body.reserve_exact(result.len() + TRAILER_BYTES);
             body.extend_from_slice(result);
             let begun = open("ResponseMetadata", body);
             text_element("RequestId", request_id, body);

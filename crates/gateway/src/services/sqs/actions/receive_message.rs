@@ -27,6 +27,9 @@ use crate::services::sqs::actions::batch_weight::count_batch;
 use crate::services::sqs::call::Call;
 use crate::services::sqs::errors;
 
+/// What a message usually adds to a response besides its body: ids, a receipt handle and a few attributes.
+const MESSAGE_MEMBERS_BYTES: usize = 512;
+
 pub(super) async fn run(request: ReceiveMessage<'_>, call: &Call<'_>) -> Result<Vec<u8>, SqsError> {
     let queue = call.find_queue(&request.queue).await?;
     let receive = request.check(facts_of(&queue))?;
@@ -38,7 +41,7 @@ pub(super) async fn run(request: ReceiveMessage<'_>, call: &Call<'_>) -> Result<
         .iter()
         .map(|message| source_of(message, &queue, call))
         .collect();
-    let bytes = received.iter().map(|message| message.body.len()).sum();
+    let bytes: usize = received.iter().map(|message| message.body.len()).sum();
     Ok(cpu_bound::run(bytes, || {
         let mut deliveries = Vec::with_capacity(received.len());
         for (message, source) in received.iter_mut().zip(&sources) {
@@ -50,7 +53,11 @@ pub(super) async fn run(request: ReceiveMessage<'_>, call: &Call<'_>) -> Result<
         let messages = receive.present_all(deliveries);
         call.tally
             .received(messages.iter().map(ReceivedMessage::size_bytes));
-        call.answer(&ReceiveMessageResponse { messages })
+        // The quarter is for escapes.
+        let capacity = bytes + bytes / 4 + messages.len() * MESSAGE_MEMBERS_BYTES;
+        let response = ReceiveMessageResponse { messages };
+        call.protocol
+            .answer_with_capacity(call.action, &response, capacity)
     }))
 }
 
