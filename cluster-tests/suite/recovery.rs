@@ -114,3 +114,39 @@ async fn one_volume_of_three_carries_the_cluster_on() -> anyhow::Result<()> {
     });
     recovered.await
 }
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_development_server_with_a_shortened_log_is_recovered() -> anyhow::Result<()> {
+    let mut server = Server::start().await?;
+    // A log that is corrupted before the end of the bootstrap cannot be recovered.
+    let membership = server.data_dir().join("cluster");
+    let has_ended = async || Ok(fs::read_to_string(&membership)?.contains("groups founded"));
+    WAIT.until("the end of the bootstrap", has_ended).await?;
+    let mut connection = server.connect().await?;
+    let url = connection.create_queue("orders", &[]).await?;
+    connection.send_text(&url, "kept").await?;
+    let segment = server.data_dir().join("log/0000000000000001.seg");
+    let content = fs::read(&segment)?;
+    connection.send_text(&url, "lost").await?;
+    server.kill()?;
+    fs::write(&segment, content)?;
+    server.launch()?;
+    server.logged("salvaged the corrupted log").await?;
+    let admin = [server.admin()];
+
+    let status = operate(&admin, &["cluster", "status"]).await?;
+    let problems = status.shown["troubles"].to_string();
+    assert!(problems.contains("`hikyaku cluster recover`"), "{status:?}");
+    let recovered = operate(&admin, &["cluster", "recover", "--yes"]).await?;
+    assert_eq!(
+        recovered.said.matches("may be undone").count(),
+        1,
+        "{recovered:?}"
+    );
+
+    server.ready().await?;
+    let mut connection = server.connect().await?;
+    let url = connection.create_queue("orders", &[]).await?;
+    connection.send_text(&url, "later").await?;
+    Ok(())
+}

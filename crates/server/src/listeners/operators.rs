@@ -83,7 +83,10 @@ impl TenantActions for GatewayActions {
         request: QueueRequest<'a>,
     ) -> BoxFuture<'a, Result<QueueResponse, SqsError>> {
         Box::pin(async move {
-            self.gateway.startup_gate().wait().await?;
+            // A node that is not ready may need an operator, and the command line begins each command with an action.
+            if self.gateway.is_node_ready() {
+                self.gateway.startup_gate().wait().await?;
+            }
             self.gateway
                 .operate_from(source, self.effective(tenant), request)
                 .await
