@@ -204,7 +204,7 @@ async fn peer_calls_of_messages(cluster: &RoutedCluster, spread: u32) -> u64 {
 }
 
 #[test]
-fn concurrent_polls_of_a_wide_queue_share_a_log_entry() {
+fn concurrent_polls_of_a_wide_queue_share_log_entries() {
     const SPREAD: u32 = 4;
     meter::run(async {
         let cluster = RoutedCluster::start(SPREAD).await;
@@ -217,7 +217,9 @@ fn concurrent_polls_of_a_wide_queue_share_a_log_entry() {
 
         let polls = router.begin_polls(ALICE, QUEUE, 8).await;
 
-        assert_eq!(applied_entries(&cluster, SPREAD) - before, 1);
+        // The first partition may have fewer messages than there are polls.
+        let entries = applied_entries(&cluster, SPREAD) - before;
+        assert!(entries <= 2, "the receives took {entries} entries");
         for poll in polls {
             assert_eq!(read_first_deliveries(poll).await.len(), 1);
         }
