@@ -131,7 +131,7 @@ impl RaftNode {
     ///
     /// The records of a group on this volume are one replica's, from the first opening on; another one
     /// is refused until that one was dropped. A replica that was not founded and that is no member
-    /// waits, and never campaigns, until a leader adds it ([`Group::set_voters`]).
+    /// waits, and never campaigns, until a leader adds it ([`Group::set_voters_while`]).
     pub async fn open_group<M: Machine>(
         &self,
         spec: GroupSpec,
