@@ -10,6 +10,7 @@ use std::time::Duration;
 use hikyaku_metadata::{QueueRecord, Records};
 use hikyaku_queue::{Destination, Partition, PartitionId, Purpose, QueueId, QueueKind};
 
+use super::changed_spreads::changed_queues;
 use super::{Run, messages};
 use crate::catalogue::{self, Catalogue};
 use crate::cluster::Cluster;
@@ -201,16 +202,6 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         }
         Ok(())
     }
-}
-
-/// The FIFO queues that have changed their spread.
-pub(super) fn changed_ids(records: &Records) -> BTreeSet<QueueId> {
-    changed_queues(records).map(id_of).collect()
-}
-
-fn changed_queues(records: &Records) -> impl Iterator<Item = &QueueRecord> {
-    let queues = records.queues.values();
-    queues.filter(|record| record.descriptor.generation_number() > 0)
 }
 
 fn id_of(record: &QueueRecord) -> QueueId {

@@ -7,6 +7,7 @@
 //! `forwarded.rs` has the exception to that direction.
 
 mod bodies;
+mod changed_spreads;
 mod forwarded;
 mod lists;
 mod messages;
@@ -34,7 +35,7 @@ use crate::manifest::{Backup, Contents, FORMAT, Manifest, Section, SectionKind};
 use crate::pace::Pace;
 use crate::repository::{Inventory, Repository};
 use bodies::{BodyReader, StoredBodies};
-use forwarded::changed_ids;
+use changed_spreads::changed_ids;
 use lists::write_catalogue;
 use writer::Writer;
 
