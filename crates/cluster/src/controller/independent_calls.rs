@@ -17,8 +17,9 @@ const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Runs the calls that are due, until it is dropped or the replica is closed.
 ///
-/// `due` gets the keys of the running calls, and returns calls with other keys. A key becomes free when its call has ended,
-/// and the metadata has changed since the call began or [`INTERVAL`] is over. So a call that achieves nothing cannot spin.
+/// `due` gets the keys of the running calls, and returns calls with other keys. After a call has ended, its key stays busy
+/// for up to [`INTERVAL`], so that a call that achieves nothing is not repeated at once. A change of the metadata since
+/// the start of the call ends that pause.
 pub async fn run_independently<K: Copy + Ord, F: Future<Output = ()>>(
     group: &Group<MetadataMachine>,
     due: impl Fn(&BTreeSet<K>) -> Vec<(K, F)>,

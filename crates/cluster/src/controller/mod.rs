@@ -166,7 +166,8 @@ impl Controller {
         }
     }
 
-    /// The raise that belongs to the bootstrap. A cluster that is to encrypt gets its level together with its encryption instead.
+    /// The command that gives the new cluster its format level. A cluster that is to encrypt gets none, because the
+    /// command that enables its encryption also raises its level.
     async fn first_raise(&self) -> Option<RaiseFormats> {
         let fence = self.view.control.fence();
         if self
@@ -229,7 +230,7 @@ impl Controller {
         }
     }
 
-    /// For each partition but the `busy` ones, a pass over the queues that have left it.
+    /// One call for each partition that is not `busy`. The call checks the queues that have left that partition.
     fn due_releases<'a>(
         &'a self,
         busy: &BTreeSet<PartitionId>,

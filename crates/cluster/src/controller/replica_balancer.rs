@@ -40,7 +40,7 @@ const CHANGE_LIMIT: Duration = Duration::from_secs(20);
 /// How long the transfer of a leadership may take.
 const TRANSFER_LIMIT: Duration = Duration::from_secs(2);
 
-/// How long a node that a move needs may take to respond: as long as for the responses that keep it alive.
+/// How long a node may take to respond before a move. The requests that show whether a node is alive have the same limit.
 const RESPONSE_LIMIT: Duration = Duration::from_secs(3);
 
 /// Runs on every node with a replica of the metadata, and acts only on the leader.

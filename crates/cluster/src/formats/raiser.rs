@@ -15,7 +15,7 @@ use crate::metadata::dissemination::Dissemination;
 /// How often the members' levels are compared with the cluster's.
 const INTERVAL: Duration = Duration::from_secs(1);
 
-/// The same during the first second of a node that finalizes by itself: a development server's start waits for it.
+/// The interval during a node's first second with `cluster.auto_finalize`. A development server waits for the level at its start.
 const URGENT_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Encryption that is still pending so long after the start is a health condition.

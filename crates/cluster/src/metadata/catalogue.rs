@@ -49,8 +49,8 @@ pub struct Catalogue {
     /// A channel for each queue of the copy that has had a receive. It closes when the queue's partitions change,
     /// so that a change wakes no receive of another queue. Locked after `state`.
     spreads: Mutex<BTreeMap<QueueId, watch::Sender<u64>>>,
-    /// The same for queues that the copy lacks, or has in an older version than a receive. Such a channel closes when
-    /// the copy gets a record of its queue. The next change removes a channel without receivers.
+    /// A channel for each queue that a receive knows, but that the copy lacks or has in an older version. It closes when
+    /// the copy gets a record of that queue. Each change of the copy removes the channels that have no receivers.
     awaited: Mutex<BTreeMap<QueueId, watch::Sender<u64>>>,
     /// Rises when nodes or replicas change.
     placed: watch::Sender<u64>,

@@ -1,7 +1,8 @@
 //! The messages that the partitions of one queue have reported, and that no poll of this process has claimed.
 //!
 //! An offer reserves nothing, so another process may take its messages first. Claims go to the partitions in rotation,
-//! so that no partition starves. Concurrent claims go to the same partition, so that their receives share a log entry.
+//! so that no partition starves. Concurrent claims form a *run*: they go to the same partition, so that their receives
+//! share a log entry.
 
 use std::time::Duration;
 
@@ -10,8 +11,8 @@ use tokio::time::Instant;
 /// The most claims of a run. The next claim goes to another partition, if one has messages.
 const RUN_CLAIMS_MAX: usize = 8;
 
-/// How long a run takes further claims. A later receive would miss the log entry, and could follow the others to a
-/// leader that hangs.
+/// How long after its first claim a run accepts more. A later receive would miss the log entry of the run. The limit
+/// also keeps later polls away from a leader that hangs.
 const RUN_DURATION_MAX: Duration = Duration::from_millis(10);
 
 /// The offers of a queue's partitions, in the order of the partitions.

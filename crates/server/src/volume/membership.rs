@@ -133,7 +133,8 @@ impl FoundingVolume for Membership {
     }
 
     fn store(&self, stage: &FoundingStage) -> io::Result<()> {
-        // The disk may be full by the start of the node, and a founder without this record gives the cluster no level.
+        // Recorded now, because the disk may be full when the node starts. A founder without this record would
+        // bootstrap the cluster without a format level.
         if let FoundingStage::Member {
             groups_founded: false,
             ..

@@ -53,7 +53,7 @@ pub(super) async fn run(request: ReceiveMessage<'_>, call: &Call<'_>) -> Result<
         let messages = receive.present_all(deliveries);
         call.tally
             .received(messages.iter().map(ReceivedMessage::size_bytes));
-        // The quarter is for escapes.
+        // Escaped characters make a body longer, so the buffer gets a quarter more than the bodies need.
         let capacity = bytes + bytes / 4 + messages.len() * MESSAGE_MEMBERS_BYTES;
         let response = ReceiveMessageResponse { messages };
         call.protocol
