@@ -9,6 +9,8 @@ from typing import Any
 
 # With fewer seeds of the simulation, a path or a fault may be missing by chance.
 SEEDS_FOR_COVERAGE = 500
+# The first words of the simulation's lines that count its clusters' shapes, its rare paths and its faults.
+COUNTED_KINDS = ("shape", "reached", "fired")
 # A chaos report lists these among the faults.
 UPGRADE_STEPS = ("upgrade", "rollback", "finalize")
 
@@ -69,7 +71,7 @@ def gap_rows(part: str, results: list[Result]) -> list[list[object]]:
 
 
 def print_coverage(results: list[Result], kind: str) -> str | None:
-    """Prints how often the simulation's paths were `reached` or its faults `fired`. Returns the failure, if any."""
+    """Prints how often each name of one of the COUNTED_KINDS occurred. Returns the failure, if any."""
     totals: Counter[str] = Counter()
     seeds: Counter[str] = Counter()
     for result in results:
@@ -81,16 +83,16 @@ def print_coverage(results: list[Result], kind: str) -> str | None:
     missing = ", ".join(name for name in sorted(totals) if not seeds[name])
     if len(results) < SEEDS_FOR_COVERAGE or (totals and not missing):
         return None
-    return f"never {kind} in {len(results):,} seeds: {missing or 'no run printed such a line'}"
+    return f"missing from the table '{kind}' after {len(results):,} seeds: {missing or 'no run printed such a line'}"
 
 
 def print_tables(directory: Path, parts: Iterable[str]) -> bool:
-    """Returns whether every run passed, and the simulation covered all of its paths and faults."""
+    """Returns whether every run passed, and the simulation covered all of its shapes, paths and faults."""
     by_part = {part: results for part in parts if (results := read_results(directory, part))}
     if not by_part:
         print(f"error: {directory} has no results", file=sys.stderr)
         return False
-    uncovered = [print_coverage(by_part.get("simulation", []), kind) for kind in ("reached", "fired")]
+    uncovered = [print_coverage(by_part.get("simulation", []), kind) for kind in COUNTED_KINDS]
     gaps = [row for part, results in by_part.items() for row in gap_rows(part, results)]
     print_table(["part", "fault", "count", "gap p50, ms", "maximum, ms"], gaps)
     summary = [summary_row(part, results) for part, results in by_part.items()]

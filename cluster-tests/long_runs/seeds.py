@@ -12,7 +12,7 @@ from typing import TypeVar
 
 from long_runs.command import Command, run_logged
 from long_runs.executables import digest, executable
-from long_runs.results import read_results, record
+from long_runs.results import COUNTED_KINDS, read_results, record
 
 # These cases test the checker against a model server, not a cluster.
 CHECKER_CASES = re.compile(r"a_good_server_|_noticed$")
@@ -48,7 +48,7 @@ def run_seeds(
         passed, output = run_logged(test, log, options.hang_seconds, until=is_over.is_set, variables=environment)
         if is_over.is_set():
             return
-        counts = {kind: count_lines(output, kind) for kind in ("reached", "fired")}
+        counts = {kind: count_lines(output, kind) for kind in COUNTED_KINDS}
         record(log, passed and "ok. 0 passed" not in output, seed=seed, case=test[-1], digest=build, **counts)
 
     with ThreadPoolExecutor(options.jobs) as pool:

@@ -16,6 +16,9 @@ use super::tenants::{self, Queue, TENANT_A, Tenants};
 
 pub const QUEUE: Queue<'static> = (TENANT_A, "backlog");
 
+/// How much of a volume a backlog may fill.
+pub const FILL_PERCENTS: [u64; 4] = [50, 50, 60, 80];
+
 /// One body nearly fills the largest entry of the simulated log.
 const BODY_BYTES: usize = 14 << 10;
 
@@ -42,6 +45,7 @@ const RECEIVE_PAUSE: Duration = Duration::from_millis(20);
 /// Messages that are sent before the faults and consumed after them. The default has none.
 #[derive(Default)]
 pub struct Backlog {
+    fill_percent: u64,
     bytes: u64,
     phase: watch::Sender<Phase>,
     ledger: Tenants,
@@ -61,10 +65,15 @@ impl Backlog {
     /// A backlog that fills this share of a volume.
     pub fn filling(percent: u64) -> Self {
         Self {
+            fill_percent: percent,
             bytes: WORKING_BYTES * percent / (100 - percent),
             phase: watch::Sender::new(Phase::Sending),
             ledger: Tenants::default(),
         }
+    }
+
+    pub fn fill_percent(&self) -> u64 {
+        self.fill_percent
     }
 
     /// The capacity of each volume.

@@ -1,7 +1,7 @@
 //! Nodes of the product on simulated disks, clocks and networks.
 //!
-//! Three or five of them bootstrap the cluster; another may join, and one of the first may leave. The seed
-//! draws their settings, a subset of the features and a subset of the faults. After the faults, every group must
+//! Three to nine of them bootstrap the cluster; another may join, and one of the first may leave. The seed draws
+//! the cluster's shape and settings, a subset of the features and a subset of the faults. After the faults, every group must
 //! return to full replication with equal replicas, and the status must become healthy.
 
 pub mod stalled_queue;
@@ -22,7 +22,7 @@ use turmoil::Sim;
 
 use super::backlog;
 use super::clients::{self, CLIENTS, DeadLetters};
-use super::faults::{Fault, FaultPlan, Faults, Frequency};
+use super::faults::{Fault, FaultPlan, Faults, Frequency, Victims};
 use super::machine::Machine;
 use super::options::client::Client;
 use super::options::workload;
@@ -33,7 +33,8 @@ use super::rare_paths;
 use super::replicas;
 use super::router_polls::RouterPolls;
 use super::runner::{FIRED, Outcome};
-use super::site::{HOSTS, Site, Topology, simulation};
+use super::shape;
+use super::site::{Site, Topology, simulation};
 use super::status::{Health, Monitor, Stalls};
 use super::tenants::Load;
 use super::variation::{self, one_of};
@@ -43,9 +44,6 @@ const ENTRIES: &str = "HIKYAKU_ENTRIES";
 
 const MESSAGES_PER_PRODUCER: usize = 1_000;
 const PAUSE: Duration = Duration::from_millis(150);
-
-/// The share of the runs that have a router.
-const ROUTER_SHARE: f64 = 0.5;
 
 /// With a router, producers send this percentage of their messages in the same time, which offsets the router's CPU time.
 const ROUTED_LOAD_PERCENT: u32 = 80;
@@ -107,6 +105,7 @@ const FAULTS: &[Frequency] = &[
     often(Fault::PartialConnectivity, 1..2, 1_000..8_000),
     often(Fault::LostWrites, 1..2, 200..3_000),
     often(Fault::AimedCrash, 3..9, 12_000..12_001),
+    often(Fault::ZoneOutage, 1..2, 1_000..15_000),
 ];
 
 const fn often(
@@ -127,8 +126,7 @@ struct Setup {
     kind: Kind,
     spread: Spread,
     dead_letters: Option<DeadLetters>,
-    /// The share of the seeds that have a router.
-    router_share: f64,
+    fewest_routers: u64,
 }
 
 /// The faults of a run, and the checks that are made between its steps.
@@ -161,7 +159,7 @@ pub fn run(
         kind,
         spread,
         dead_letters,
-        router_share: ROUTER_SHARE,
+        fewest_routers: 0,
     };
     run_setup(seed, setup)
 }
@@ -173,7 +171,7 @@ pub fn run_with_router(seed: u64, topology: Topology, kind: Kind) -> Outcome {
         kind,
         spread: Spread::OfItsKind,
         dead_letters: None,
-        router_share: 1.0,
+        fewest_routers: 1,
     };
     run_setup(seed, setup)
 }
@@ -184,7 +182,7 @@ fn run_setup(seed: u64, setup: Setup) -> Outcome {
         kind,
         spread,
         dead_letters,
-        router_share,
+        fewest_routers,
     } = setup;
     // Cases with the same seed would otherwise have the same settings and faults.
     let case = format!("{topology:?} {kind:?} {spread:?} {dead_letters:?}");
@@ -207,10 +205,10 @@ fn run_setup(seed: u64, setup: Setup) -> Outcome {
     if has_backlog {
         variation::draw_backlog(&mut site, &mut rng);
     }
-    println!("{FIRED}Backlog {}", u8::from(has_backlog));
-    let has_router = rng.random_bool(router_share);
+    site.shape.draw_tenants(&mut rng);
+    site.shape.routers = site.shape.routers.max(fewest_routers);
+    let has_router = site.shape.routers > 0;
     site.router_polls = has_router.then(RouterPolls::default);
-    println!("{FIRED}Router {}", u8::from(has_router));
     let load_percent = if has_router { ROUTED_LOAD_PERCENT } else { 100 };
     let site = Arc::new(site);
     let (has_topics, has_options) = (rng.random_bool(0.5), rng.random_bool(0.7));
@@ -252,12 +250,8 @@ pub fn under_faults(
 ) -> History {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut sim = simulation(seed, LONGEST_RUN, wall_start);
-    let topology = site.topology;
-    let last_machine = match site.router_polls {
-        Some(_) => topology.router(),
-        None => topology.spare(),
-    };
-    let servers = &HOSTS[..last_machine as usize];
+    shape::print(site);
+    let servers = site.servers();
     let slept = Slept::default();
     let mut machines = BTreeMap::new();
     for (server, number) in servers.iter().copied().zip(1..) {
@@ -276,13 +270,21 @@ pub fn under_faults(
     let slot = start_clients(&mut sim, servers, client);
     send_backlog(&mut sim, site, servers);
     sim.set_max_message_latency(Duration::from_millis(one_of(&mut rng, [3, 15, 15, 30])));
-    let (founders, others) = servers.split_at(topology.founders as usize);
+    slow_commits_down(&sim, site, &machines);
+    let (founders, others) = servers.split_at(site.topology.founders as usize);
+    let (spares, routers) = others.split_at(1);
+    let victims = Victims {
+        founders,
+        spares,
+        routers,
+        zones: &site.founders_by_zone(),
+    };
     let start_ms = sim.elapsed().as_millis() as u64;
     let plan = FaultPlan {
         begin_ms: start_ms + BEGIN_MS.start..start_ms + BEGIN_MS.end,
-        faults: &draw_faults(&mut rng, topology),
+        faults: &draw_faults(&mut rng, site),
     };
-    let faults = Faults::of(seed, &plan, founders, others);
+    let faults = Faults::of(seed, &plan, victims);
     let place = Place::new(machines, Arc::clone(site), slept, Arc::clone(&slot), rng);
     let mut run = Run::new(&mut sim, site, faults, place);
     clients::drive(&mut sim, &slot, |sim| run.after_step(sim));
@@ -311,8 +313,23 @@ fn send_backlog(sim: &mut Sim<'_>, site: &Site, servers: &[&'static str]) {
     println!("the clients begin at {:?}", sim.elapsed());
 }
 
+/// Applies the flush time and the distance between zones. With either of them, a backlog would take minutes to send.
+fn slow_commits_down(sim: &Sim<'_>, site: &Site, machines: &BTreeMap<&'static str, Arc<Machine>>) {
+    let shape = site.shape;
+    for (server, machine) in machines {
+        machine.set_usual_flush_time(shape.flush_time);
+        for (other_server, other) in machines {
+            let is_distant = shape.zone_of(machine.number()) != shape.zone_of(other.number());
+            if is_distant && !shape.zone_distance.is_zero() {
+                sim.set_link_latency(*server, *other_server, shape.zone_distance);
+            }
+        }
+    }
+}
+
 /// A subset of the faults. A small one lets the cluster get far between them, and a large one makes them overlap.
-fn draw_faults(rng: &mut StdRng, topology: Topology) -> Vec<Frequency> {
+fn draw_faults(rng: &mut StdRng, site: &Site) -> Vec<Frequency> {
+    let topology = site.topology;
     let share = one_of(rng, [0.25, 0.5, 0.75]);
     // With fewer replicas than nodes, replicas may move during the damage.
     let may_damage_majority = u64::from(topology.replication) == topology.founders;
@@ -321,6 +338,7 @@ fn draw_faults(rng: &mut StdRng, topology: Topology) -> Vec<Frequency> {
     for Frequency { fault, times, .. } in &mut faults {
         let probability = match *fault {
             Fault::MajorityDamage if !may_damage_majority => 0.0,
+            Fault::ZoneOutage if site.shape.zones == 0 => 0.0,
             Fault::MajorityDamage | Fault::BootClocks => EXCLUSIVE_FAULT_SHARE,
             _ => share,
         };

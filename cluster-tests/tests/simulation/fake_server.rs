@@ -27,7 +27,7 @@ use tokio::time::sleep;
 use turmoil::net::TcpListener;
 
 use super::clients::{self, Work};
-use super::faults::{Fault, FaultPlan, Faults, Frequency};
+use super::faults::{Fault, FaultPlan, Faults, Frequency, Victims};
 use super::queues::{Kind, PORT, Spread, VISIBILITY_TIMEOUT};
 use super::runner::Outcome;
 
@@ -117,7 +117,11 @@ pub fn run(seed: u64, kind: Kind, mistake: Mistake) -> Outcome {
         pause: PAUSE,
     };
     let slot = clients::start(&mut sim, &[SERVER], work, 0, None);
-    let mut faults = Faults::of(seed, &FAULT_PLAN, &[SERVER], &[]);
+    let victims = Victims {
+        founders: &[SERVER],
+        ..Victims::default()
+    };
+    let mut faults = Faults::of(seed, &FAULT_PLAN, victims);
     clients::drive(&mut sim, &slot, |sim| faults.apply_due(sim, |_, _, _| true));
     assert!(
         faults.fired()[&Fault::PowerCut] > 0,

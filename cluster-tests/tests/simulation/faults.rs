@@ -72,6 +72,8 @@ pub enum Fault {
     /// A server's reads, flushes or both hang for longer than every timeout, also across restarts. It is the same server
     /// as for `BitRot`.
     HungDisk,
+    /// The nodes of one zone lose their power together.
+    ZoneOutage,
 }
 
 impl Fault {
@@ -114,6 +116,21 @@ impl Fault {
         matches!(self, Self::Sleep | Self::MajorityDamage | Self::BootClocks)
     }
 
+    /// Whether it happens to routers too. The other faults need a volume or a vote, or affect all machines.
+    fn affects_routers(self) -> bool {
+        matches!(
+            self,
+            Self::ProcessDeath
+                | Self::Restart
+                | Self::Pause
+                | Self::Hold
+                | Self::Cut
+                | Self::SlowLinks
+                | Self::OneWay
+                | Self::PartialConnectivity
+        )
+    }
+
     /// All such faults of a run happen to the same server.
     fn harms_volume(self) -> bool {
         matches!(
@@ -146,6 +163,18 @@ pub struct FaultPlan<'a> {
     pub begin_ms: Range<u64>,
     /// Each fault with its frequency.
     pub faults: &'a [Frequency],
+}
+
+/// The servers of a run.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Victims<'a> {
+    /// The nodes that bootstrap the cluster, which may have any fault.
+    pub founders: &'a [&'static str],
+    /// The nodes that may join later. They have no faults of their own.
+    pub spares: &'a [&'static str],
+    pub routers: &'a [&'static str],
+    /// The founders of each zone.
+    pub zones: &'a [Vec<&'static str>],
 }
 
 /// What happens to a server or its machine.
@@ -184,6 +213,7 @@ struct Link {
 pub struct Faults {
     /// All hosts of the network: the servers and the clients.
     hosts: Vec<&'static str>,
+    zones: Vec<Vec<&'static str>>,
     /// In the order of time, the next one last.
     events: Vec<(Duration, Event)>,
     links: BTreeMap<(&'static str, &'static str), Link>,
@@ -193,13 +223,9 @@ pub struct Faults {
 }
 
 impl Faults {
-    /// Draws the faults of a seed for these servers and their links. `spared` servers have none of their own.
-    pub fn of(
-        seed: u64,
-        plan: &FaultPlan<'_>,
-        servers: &[&'static str],
-        spared: &[&'static str],
-    ) -> Self {
+    /// Draws the faults of a seed for these servers and their links.
+    pub fn of(seed: u64, plan: &FaultPlan<'_>, victims: Victims<'_>) -> Self {
+        let founders_and_routers = [victims.founders, victims.routers].concat();
         let mut rng = StdRng::seed_from_u64(seed);
         let only = std::env::var(ONLY).ok();
         let planned = plan
@@ -228,6 +254,10 @@ impl Faults {
         } in plan.faults
         {
             fired.insert(*fault, 0);
+            let servers = match fault.affects_routers() {
+                true => &founders_and_routers,
+                false => victims.founders,
+            };
             let mut victim = servers[rng.random_range(0..servers.len())];
             if fault.harms_volume() {
                 victim = *loses_records.get_or_insert(victim);
@@ -258,7 +288,8 @@ impl Faults {
         }
         events.sort_by_key(|(at, _)| std::cmp::Reverse(*at));
         Self {
-            hosts: [servers, spared, &[CLIENTS]].concat(),
+            hosts: [&founders_and_routers, victims.spares, &[CLIENTS]].concat(),
+            zones: victims.zones.to_vec(),
             events,
             links: BTreeMap::new(),
             fired,
@@ -358,6 +389,11 @@ impl Faults {
         match fault {
             Fault::MajorityDamage if fires => self.peer_links(sim, |link| link.cuts += 1),
             Fault::BootClocks if fires => self.restart_all(sim, changed),
+            Fault::ZoneOutage => {
+                for node in self.zone_of(server) {
+                    self.begin(sim, Fault::PowerCut, node, changed);
+                }
+            }
             _ => {}
         }
         self.note(fault, fires);
@@ -378,6 +414,11 @@ impl Faults {
                 sim.crash(server);
                 changed(sim, server, Change::Killed);
                 start(sim, server, changed);
+            }
+            Fault::ZoneOutage => {
+                for node in self.zone_of(server) {
+                    self.end(sim, Fault::PowerCut, node, changed);
+                }
             }
             Fault::Pause => self.all_links(sim, server, |link| link.holds -= 1),
             Fault::OldDisk | Fault::LostWrites => self.restart(sim, server, changed),
@@ -412,6 +453,11 @@ impl Faults {
         for server in self.servers() {
             self.restart(sim, server, changed);
         }
+    }
+
+    fn zone_of(&self, founder: &'static str) -> Vec<&'static str> {
+        let zone = self.zones.iter().find(|zone| zone.contains(&founder));
+        zone.expect("the cluster has zones").clone()
     }
 
     fn servers(&self) -> Vec<&'static str> {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
 use futures_util::future::LocalBoxFuture;
@@ -27,7 +27,7 @@ use turmoil::net::TcpListener;
 
 use super::ports::{ClientListener, MachineClocks, NodeClock, SimulatedNet};
 use super::site::{Site, host};
-use super::{admin_port, rare_paths, spread_changes};
+use super::{admin_port, idle_polls, rare_paths, spread_changes};
 
 /// Between two looks whether a node is to leave.
 const LOOK: Duration = Duration::from_millis(500);
@@ -50,6 +50,8 @@ pub struct Machine {
     disk: Mutex<Arc<SimDisk>>,
     /// An earlier state of the disk, to be put back.
     image: Mutex<Option<SimDisk>>,
+    /// How long a flush takes without a fault, also after a restart.
+    usual_flush_time: OnceLock<Duration>,
     clocks: Arc<MachineClocks>,
     /// The stored copy of the catalogue, which a storage node's next process starts from.
     catalogue: Arc<MemoryCopy>,
@@ -94,6 +96,7 @@ impl Machine {
             number,
             disk: Mutex::new(Arc::new(disk)),
             image: Mutex::default(),
+            usual_flush_time: OnceLock::new(),
             clocks: Arc::new(clocks),
             catalogue: Arc::default(),
             stop: watch::Sender::new(false),
@@ -127,6 +130,19 @@ impl Machine {
     /// The disk of the present process.
     pub fn disk(&self) -> Arc<SimDisk> {
         Arc::clone(&lock(&self.disk))
+    }
+
+    /// Slows the flushes of this process and of all later ones.
+    pub fn set_usual_flush_time(&self, time: Duration) {
+        self.usual_flush_time.get_or_init(|| time);
+        self.restore_flush_time();
+    }
+
+    /// Ends a fault that has slowed the flushes.
+    pub fn restore_flush_time(&self) {
+        if let Some(time) = self.usual_flush_time.get() {
+            self.disk().set_flush_time(*time);
+        }
     }
 
     /// The clocks.
@@ -277,7 +293,8 @@ impl Machine {
         _ = node.refused() => {}
         () = self.dismiss(&node) => {}
         () = self.finalize(&node) => {}
-        () = self.site.tenants.run(&node) => {}
+        () = self.site.tenants.run(&node, self.site.shape.tenants) => {}
+        () = Box::pin(idle_polls::run(&node, &self.site.tenants, self.site.shape.idle_polls)) => {}
         () = Box::pin(spread_changes::run(&node, &self.site.spread_changes, &self.site.tenants)) => {}
         () = Box::pin(self.site.backlog.run(&node)) => {}
         () = self.site.operator.serve(&gateway) => {}
@@ -288,10 +305,10 @@ impl Machine {
         std::future::pending().await
     }
 
-    /// Runs the router's consumers, if this is the router of a run with random faults; never ends.
+    /// Cancels receives, if this is the first router of a run with random faults; never ends.
     async fn poll_on_router(&self, node: &Node) {
         match &self.site.router_polls {
-            Some(polls) if self.is_router() => {
+            Some(polls) if self.number == self.site.topology.router() => {
                 polls
                     .run(node, &self.site.tenants, self.clocks.slept())
                     .await;
@@ -394,6 +411,7 @@ impl Platform for Machine {
     }
 
     fn open_disk(&self, _: &Config) -> io::Result<(Arc<dyn Disk>, Work)> {
+        self.restore_flush_time();
         let disk = self.disk();
         rare_paths::register_disk(&disk);
         Ok((disk, Work::Task))

@@ -39,6 +39,7 @@ mod endpoints;
 mod events;
 mod fake_server;
 mod faults;
+mod idle_polls;
 mod issuer;
 mod links;
 mod machine;
@@ -55,6 +56,7 @@ mod retry;
 mod router_polls;
 mod runner;
 mod scenarios;
+mod shape;
 mod site;
 mod spread_changes;
 mod status;
@@ -95,29 +97,29 @@ macro_rules! cases {
 /// What is run; the names read as sentences.
 /// `cargo test-quick` omits the cases whose names begin with `long::`, and the gate omits `long::extended::`.
 const CASES: &[Case] = cases! {
-    "long::extended::three_nodes_keep_their_promises_on_a_standard_queue" =>
+    "long::extended::three_replicas_keep_their_promises_on_a_standard_queue" =>
         |seed| cluster::run(seed, THREE, Standard, OfItsKind, None);
-    "long::extended::three_nodes_keep_their_promises_while_a_standard_queue_spreads_and_shrinks" =>
+    "long::extended::three_replicas_keep_their_promises_while_a_standard_queue_spreads_and_shrinks" =>
         |seed| cluster::run(seed, THREE, Standard, Changing, None);
-    "long::three_nodes_keep_their_promises_on_a_fifo_queue" =>
+    "long::three_replicas_keep_their_promises_on_a_fifo_queue" =>
         |seed| cluster::run_with_router(seed, THREE, Fifo), fires "CancelledReceivesChecked";
-    "long::extended::three_nodes_keep_their_promises_on_a_fifo_queue_of_many_partitions" =>
+    "long::extended::three_replicas_keep_their_promises_on_a_fifo_queue_of_many_partitions" =>
         |seed| cluster::run(seed, THREE, FifoByMessageGroup, OfItsKind, None);
-    "long::extended::three_nodes_keep_their_promises_on_dead_letters_of_a_spreading_queue_that_move_back" =>
+    "long::extended::three_replicas_keep_their_promises_on_dead_letters_of_a_spreading_queue_that_move_back" =>
         |seed| cluster::run(seed, THREE, Standard, Changing, dead_letters(2, Moves));
-    "long::extended::three_nodes_keep_their_promises_on_dead_letters_of_a_fifo_queue_that_move_back" =>
+    "long::extended::three_replicas_keep_their_promises_on_dead_letters_of_a_fifo_queue_that_move_back" =>
         |seed| cluster::run(seed, THREE, FifoByMessageGroup, OfItsKind, dead_letters(1, Moves));
-    "long::extended::three_nodes_keep_their_promises_on_dead_letters_whose_queue_is_purged_and_made_again" =>
+    "long::extended::three_replicas_keep_their_promises_on_dead_letters_whose_queue_is_purged_and_made_again" =>
         |seed| cluster::run(seed, THREE, Standard, OfItsKind, dead_letters(2, Ends));
-    "long::extended::five_nodes_keep_their_promises_with_small_peer_messages" =>
+    "long::extended::five_replicas_keep_their_promises_with_small_peer_messages" =>
         |seed| cluster::run(seed, FIVE, FifoByMessageGroup, OfItsKind, None);
     "long::extended::backups_of_encrypted_messages_are_taken_and_restored_under_faults" =>
         backups::run;
     "long::extended::ticks_events_and_debounced_messages_arrive_once_under_faults" =>
         events::random::run, fires "Arrived-schedule";
-    "long::three_nodes_keep_their_promises_while_fifo_queues_widen_and_narrow" =>
+    "long::three_replicas_keep_their_promises_while_fifo_queues_widen_and_narrow" =>
         |seed| cluster::run(seed, THREE, Fifo, Changing, None);
-    "long::extended::three_nodes_keep_their_promises_on_dead_letters_of_a_changing_fifo_queue_that_move_back" =>
+    "long::extended::three_replicas_keep_their_promises_on_dead_letters_of_a_changing_fifo_queue_that_move_back" =>
         |seed| cluster::run(seed, THREE, FifoByMessageGroup, Changing, dead_letters(1, Moves));
     "long::scenario_each_task_that_panics_follows_its_policy" =>
         life_cycle::panics;

@@ -231,7 +231,9 @@ impl Place {
         match change {
             Change::Begins(Fault::PowerCut) => machine.died(CrashKind::PowerCut),
             Change::Begins(Fault::Restart) => {
-                self.memory.killed(server, now);
+                if !machine.is_router() {
+                    self.memory.killed(server, now);
+                }
                 machine.tell_to_stop();
             }
             Change::Begins(Fault::Pause) => machine.clocks().stop(sim.elapsed()),
@@ -302,7 +304,7 @@ impl Place {
                 let flush_ms = self.rng.random_range(1..=LONGEST_FLUSH_MS);
                 disk.set_flush_time(Duration::from_millis(flush_ms));
             }
-            Change::Ends(Fault::SlowDisk) => disk.set_flush_time(Duration::ZERO),
+            Change::Ends(Fault::SlowDisk) => machine.restore_flush_time(),
             Change::Begins(Fault::HungDisk) => {
                 let hang = one_of(
                     &mut self.rng,

@@ -118,7 +118,7 @@ pub async fn bodies(node: &Node) -> BTreeMap<(u32, u64, u32), Vec<u8>> {
 }
 
 /// What is missing until the cluster is whole: all nodes up, nothing damaged or moving, each group on
-/// enough nodes that stay, all of its replicas at the same index, and no item in an outbox.
+/// enough nodes that stay and in as many zones as possible, all of its replicas at the same index, and no item in an outbox.
 pub fn missing(machines: &[&Machine], site: &Site) -> Result<(), String> {
     let left = site.leaver.get().copied();
     let mut nodes = Vec::new();
@@ -151,12 +151,16 @@ pub fn missing(machines: &[&Machine], site: &Site) -> Result<(), String> {
         .flat_map(|node| applied_indexes(node))
         .collect();
     let wanted = nodes.len().min(site.topology.replication.into());
+    let wanted_zones = count_zones(site, nodes.iter().map(|node| node.id())).min(wanted);
     for (group, replicas) in known.catalogue().groups() {
         let voting = |role: Role| matches!(role, Role::Voter);
         let members: BTreeSet<u64> = replicas.members.values().map(|it| it.node).collect();
         let settled = replicas.members.values().all(|it| voting(it.role));
         if !settled || members.len() != wanted || left.is_some_and(|left| members.contains(&left)) {
             return Err(format!("{group} is on {:?}", replicas.members));
+        }
+        if count_zones(site, members.iter().copied()) < wanted_zones {
+            return Err(format!("{group} is in too few zones, on {members:?}"));
         }
         let here = indexes.iter().filter(|(other, _)| *other == group);
         let applied: Vec<u64> = here.map(|(_, index)| *index).collect();
@@ -165,4 +169,9 @@ pub fn missing(machines: &[&Machine], site: &Site) -> Result<(), String> {
         }
     }
     Ok(())
+}
+
+fn count_zones(site: &Site, nodes: impl Iterator<Item = u64>) -> usize {
+    let zones = nodes.filter_map(|node| site.shape.zone_of(node));
+    BTreeSet::from_iter(zones).len()
 }

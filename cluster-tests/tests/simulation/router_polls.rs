@@ -1,16 +1,16 @@
-//! Two tenants on the router of a run with random faults. One keeps idle long polls, and the other cancels receives.
+//! A tenant that cancels receives on the first router of a run with random faults.
 //!
 //! A cancelled receive must not count, unless a process on its path crashed or was cut off. The history checker cannot
-//! verify that, because a client that disconnects does not know whether its response was written. These consumers run
-//! inside the router, so they know.
+//! verify that, because a client that disconnects does not know whether its response was written. This consumer runs
+//! inside the router, so it knows.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::AtomicU32;
 use std::sync::atomic::Ordering::Relaxed;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use futures_util::future::{join, join_all};
+use futures_util::future::join;
 use hikyaku_cluster::{Node, Outgoing, ReceiveRequest, Received};
 use hikyaku_metadata::{Feature, GroupKey, QueueRecord};
 use hikyaku_queue::{MessageId, MessageOptions, PartitionId};
@@ -18,13 +18,9 @@ use tokio::time::{sleep, timeout};
 
 use super::ports::Slept;
 use super::receive_path::ReceivePath;
-use super::tenants::{self, Load, Queue, TENANT_A, TENANT_B, Tenants};
+use super::tenants::{Load, Queue, TENANT_A, Tenants};
 
 const CANCELLED_QUEUE: Queue<'static> = (TENANT_A, "cancelled");
-const IDLE_QUEUE: Queue<'static> = (TENANT_B, "idle");
-
-const IDLE_POLLS: usize = 8;
-const IDLE_WAIT: Duration = Duration::from_secs(20);
 
 /// Between two messages, and between a cancelled receive and the next receive.
 const PAUSE: Duration = Duration::from_millis(400);
@@ -75,26 +71,16 @@ impl RouterPolls {
 
     /// Makes requests while the tenants send; never ends.
     pub async fn run(&self, router: &Node, tenants: &Tenants, slept: &Slept) {
-        let idle = async {
-            let queue = open_under_load(router, tenants, IDLE_QUEUE).await;
-            join_all((0..IDLE_POLLS).map(|_| poll_idly(router, &queue))).await;
+        let queue = tenants.open_under_load(router, CANCELLED_QUEUE).await;
+        let client = CancellingClient {
+            polls: self,
+            router,
+            queue: &queue,
+            slept,
+            undelivered: BTreeMap::new(),
         };
-        let cancelling = async {
-            let queue = open_under_load(router, tenants, CANCELLED_QUEUE).await;
-            let client = CancellingClient {
-                polls: self,
-                router,
-                queue: &queue,
-                slept,
-                undelivered: BTreeMap::new(),
-            };
-            join(
-                self.follow_leader(router, partition_of(&queue)),
-                client.run(tenants),
-            )
-            .await;
-        };
-        join(idle, cancelling).await;
+        let leaders = self.follow_leader(router, partition_of(&queue));
+        join(leaders, client.run(tenants)).await;
     }
 
     async fn follow_leader(&self, router: &Node, partition: PartitionId) {
@@ -216,29 +202,6 @@ impl CancellingClient<'_> {
 /// A new queue has one partition, and this load is too light to widen it.
 fn partition_of(queue: &QueueRecord) -> PartitionId {
     queue.descriptor.spread[0]
-}
-
-/// Pauses, waits until the tenants send, and finds or creates a queue.
-async fn open_under_load(router: &Node, tenants: &Tenants, queue: Queue<'_>) -> Arc<QueueRecord> {
-    loop {
-        sleep(PAUSE).await;
-        if tenants.load() != Load::SendAndReceive {
-            continue;
-        }
-        if let Some(record) = tenants::find(router, queue).await {
-            return record;
-        }
-        tenants::create(router, queue, BTreeMap::new()).await;
-    }
-}
-
-async fn poll_idly(router: &Node, queue: &QueueRecord) {
-    loop {
-        if let Ok(received) = router.receive(queue, request(IDLE_WAIT)).await {
-            assert!(received.is_empty(), "a queue without sends has delivered");
-        }
-        sleep(PAUSE).await;
-    }
 }
 
 fn request(wait: Duration) -> ReceiveRequest {

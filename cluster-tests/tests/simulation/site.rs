@@ -20,6 +20,7 @@ use super::links::Links;
 use super::operator::Operator;
 use super::queues::PORT;
 use super::router_polls::RouterPolls;
+use super::shape::{Shape, zone_name};
 use super::spread_changes::SpreadChanges;
 use super::tenants::Tenants;
 
@@ -64,6 +65,7 @@ pub struct Topology {
 /// Shared by all machines of a run.
 pub struct Site {
     pub topology: Topology,
+    pub shape: Shape,
     /// What the configurations of all nodes have in common.
     pub config: Config,
     pub links: Links,
@@ -71,7 +73,7 @@ pub struct Site {
     pub issuer: Arc<Issuer>,
     pub tenants: Tenants,
     pub backlog: Backlog,
-    /// Set if a run with random faults has a router.
+    /// Set if a tenant cancels receives on the first router.
     pub router_polls: Option<RouterPolls>,
     pub operator: Operator,
     pub spread_changes: SpreadChanges,
@@ -135,6 +137,7 @@ impl Site {
         std::fs::write(&sealing_key, "0123456789abcdef".repeat(8)).expect("it has room");
         Self {
             topology,
+            shape: Shape::default(),
             config: shared_config(topology, sealing_key.path()),
             links: Links::default(),
             endpoints: Endpoints::default(),
@@ -159,11 +162,28 @@ impl Site {
         if config.roles.storage {
             config.cluster.peer_listen = Some((Ipv4Addr::UNSPECIFIED, PEER_PORT).into());
             config.cluster.advertise = Some(peer_address(number));
+            config.cluster.zone = self.shape.zone_of(number).map(zone_name);
         } else if self.router_polls.is_some() {
             // The smallest budget that the server accepts.
             config.limits.bodies_bytes = 3 * config.limits.request_bytes;
         }
         config
+    }
+
+    /// The machines of a run with random faults: the founders, the spare and the routers.
+    pub fn servers(&self) -> &'static [&'static str] {
+        &HOSTS[..(self.topology.spare() + self.shape.routers) as usize]
+    }
+
+    /// The hosts of the founders in each zone.
+    pub fn founders_by_zone(&self) -> Vec<Vec<&'static str>> {
+        let mut zones = vec![Vec::new(); self.shape.zones as usize];
+        for number in 1..=self.topology.founders {
+            if let Some(zone) = self.shape.zone_of(number) {
+                zones[zone as usize].push(host(number));
+            }
+        }
+        zones
     }
 
     /// The capacity of each volume in a run with random faults.

@@ -1,4 +1,4 @@
-//! Two tenants that use queues of the same names through every node and router, and the ledger of what they saw.
+//! Tenants that use queues of the same names through every node and router, and the ledger of what they saw.
 //!
 //! Each body names its tenant and queue, and every receive checks both. The ledger also shows through which machines
 //! requests currently succeed, and which acknowledged messages have not been delivered.
@@ -25,8 +25,22 @@ pub const PROBED: [Queue<'static>; 4] = [
     (TENANT_B, "events"),
 ];
 
+/// The queue of each tenant after the first two.
+const FURTHER_QUEUES: [Queue<'static>; 4] = [
+    ("333333333333", "orders"),
+    ("444444444444", "orders.fifo"),
+    ("555555555555", "orders.fifo"),
+    ("666666666666", "orders"),
+];
+
 /// Between two probes of a queue through one machine.
 const PAUSE: Duration = Duration::from_secs(1);
+
+/// The same for [`FURTHER_QUEUES`]. It is longer, to save CPU time.
+const FURTHER_PAUSE: Duration = Duration::from_secs(3);
+
+/// Between two attempts to open a queue.
+const OPEN_PAUSE: Duration = Duration::from_millis(400);
 
 const VISIBILITY_TIMEOUT_MS: u64 = 5_000;
 
@@ -113,11 +127,28 @@ impl Tenants {
         hasher.finish()
     }
 
-    /// Probes all queues through a node; never ends.
-    pub async fn run(&self, node: &Node) {
-        join_all(PROBED.map(|queue| async move {
+    /// Pauses, waits until the tenants send, and finds or creates a queue.
+    pub async fn open_under_load(&self, node: &Node, queue: Queue<'_>) -> Arc<QueueRecord> {
+        loop {
+            sleep(OPEN_PAUSE).await;
+            if self.load() != Load::SendAndReceive {
+                continue;
+            }
+            if let Some(record) = find(node, queue).await {
+                return record;
+            }
+            create(node, queue, BTreeMap::new()).await;
+        }
+    }
+
+    /// Probes the queues of so many tenants through a node, and always those of the first two; never ends.
+    pub async fn run(&self, node: &Node, tenants: usize) {
+        let further = FURTHER_QUEUES[..tenants.saturating_sub(2)].iter();
+        let further = further.map(|queue| (*queue, FURTHER_PAUSE));
+        let queues = PROBED.map(|queue| (queue, PAUSE)).into_iter();
+        join_all(queues.chain(further).map(|(queue, pause)| async move {
             loop {
-                sleep(PAUSE).await;
+                sleep(pause).await;
                 let began = turmoil::sim_elapsed().unwrap_or_default();
                 let load = self.ledger().load;
                 if load == Load::ReceiveOnly {

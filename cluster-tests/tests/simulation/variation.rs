@@ -1,4 +1,4 @@
-//! What a run with random faults draws from its seed: its settings, and the format level at which it starts.
+//! What a run with random faults draws from its seed: its shape, its settings, and the format level at which it starts.
 //!
 //! Each setting has a few values: the usual one, and extremes that make other code run. All nodes of a run have the same.
 
@@ -10,7 +10,8 @@ use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
-use super::backlog::{Backlog, FILL_TIME, WORKING_BYTES};
+use super::backlog::{Backlog, FILL_PERCENTS, FILL_TIME, WORKING_BYTES};
+use super::shape::{self, Shape};
 use super::site::{Site, Topology};
 
 /// When the operator begins to finalize: within the faults.
@@ -24,17 +25,22 @@ pub fn one_of<T: Copy, const N: usize>(rng: &mut StdRng, values: [T; N]) -> T {
     *values.choose(rng).expect("there are values")
 }
 
-/// A site of this size, with the seed's settings.
+/// A site with at least these nodes and at most these replicas, and with the seed's settings.
 pub fn site(seed: u64, topology: Topology) -> Site {
     // The faults of a seed must not depend on its settings.
     let rng = &mut StdRng::seed_from_u64(seed.rotate_left(32) ^ 1);
     let most = topology.replication;
     let mut site = Site::new(Topology {
+        founders: shape::draw_nodes(rng, topology.founders),
         replication: most - one_of(rng, [0, 0, 0, 0, 1, 2]),
         ..topology
     });
+    site.shape = Shape::draw(rng);
     let config = &mut site.config;
     draw_cluster(config, rng);
+    // A larger cluster would otherwise have many nodes without a replica.
+    config.cluster.partitions += (site.topology.founders / 3 - 1) as u32;
+    config.cluster.leader_zone = site.shape.has_leader_zone.then(|| shape::zone_name(0));
     draw_raft(config, rng);
     draw_storage(config, rng);
     // A cluster that encrypts from its start needs the latest level.
@@ -61,7 +67,7 @@ pub fn site(seed: u64, topology: Topology) -> Site {
 
 /// Lets a backlog fill up to 80 % of a volume.
 pub fn draw_backlog(site: &mut Site, rng: &mut StdRng) {
-    let percent = one_of(rng, [50, 50, 60, 80]);
+    let percent = one_of(rng, FILL_PERCENTS);
     site.backlog = Backlog::filling(percent);
     site.finalize_at = site.finalize_at.map(|at| at + FILL_TIME);
     let config = &mut site.config;

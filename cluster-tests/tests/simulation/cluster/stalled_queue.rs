@@ -14,7 +14,7 @@ use rand::rngs::StdRng;
 
 use super::{BEGIN_MS, Run, WALL_START};
 use crate::clients::RecorderSlot;
-use crate::faults::{FaultPlan, Faults};
+use crate::faults::{FaultPlan, Faults, Victims};
 use crate::machine::Machine;
 use crate::place::{LONGEST_RUN, Place};
 use crate::ports::{MachineClocks, Slept};
@@ -49,7 +49,11 @@ pub fn is_noticed(seed: u64) -> Outcome {
         begin_ms: BEGIN_MS,
         faults: &[],
     };
-    let faults = Faults::of(seed, &plan, &[host(1)], &[]);
+    let victims = Victims {
+        founders: &[host(1)],
+        ..Victims::default()
+    };
+    let faults = Faults::of(seed, &plan, victims);
     let mut run = Run::new(&mut sim, &site, faults, place);
     while machine.node().is_none() {
         assert!(sim.elapsed() < DEADLINE, "the node does not start");

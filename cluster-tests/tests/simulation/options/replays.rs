@@ -42,8 +42,6 @@ pub struct History {
 #[derive(Clone)]
 pub struct Archive {
     arn: String,
-    /// Its `BeginningArchiveTime`.
-    start: String,
 }
 
 impl History {
@@ -172,15 +170,19 @@ impl Archive {
         retry("CreateTopic", async || {
             let mut connection = client.connect().await?;
             let arn = connection.create_topic(name, &attributes).await?;
-            let form = Form::new("GetTopicAttributes").with("TopicArn", &arn);
-            let response = connection.query(form).await?;
-            let entry =
-                query::elements(&response, "entry").find(|it| it.contains("BeginningArchiveTime"));
-            let start = entry.and_then(|it| query::text(it, "value"));
-            let start = start.context("no BeginningArchiveTime")?.into_owned();
-            anyhow::Ok(Self { arn, start })
+            anyhow::Ok(Self { arn })
         })
         .await
+    }
+
+    /// Reads the topic's `BeginningArchiveTime`.
+    async fn beginning(&self, client: &mut Client) -> anyhow::Result<String> {
+        let form = Form::new("GetTopicAttributes").with("TopicArn", &self.arn);
+        let response = client.connect().await?.query(form).await?;
+        let mut entries = query::elements(&response, "entry");
+        let entry = entries.find(|entry| entry.contains("BeginningArchiveTime"));
+        let beginning = entry.and_then(|entry| query::text(entry, "value"));
+        Ok(beginning.context("no BeginningArchiveTime")?.into_owned())
     }
 
     /// Publishes these messages with a pause after each batch, and each batch through the next node.
@@ -206,9 +208,11 @@ impl Archive {
 
     /// Subscribes a queue with a replay of the whole archive. Returns the subscription's ARN.
     pub async fn start_replay(&self, client: &mut Client, queue: &str) -> String {
-        let policy = json!({ "PointType": "Timestamp", "StartingPoint": self.start });
-        let policy = policy.to_string();
         retry("Subscribe", async || {
+            // A beginning that was read under wrong clocks is in the future after their correction.
+            let beginning = self.beginning(client).await?;
+            let policy = json!({ "PointType": "Timestamp", "StartingPoint": beginning });
+            let policy = policy.to_string();
             let form = subscription(&self.arn, &queue_arn(queue))
                 .with_attributes(&[("RawMessageDelivery", "true"), ("ReplayPolicy", &policy)]);
             let response = client.connect().await?.query(form).await?;
