@@ -322,11 +322,9 @@ impl Machine {
         let site = &self.site;
         while site.finalized.get().is_none() {
             tokio::time::sleep(LOOK).await;
-            let is_due = match site.finalize_at {
-                Some(at) => turmoil::sim_elapsed() >= Some(at),
-                // A new cluster stops there if a node that joined later leads before all members have responded.
-                None => node.catalogue().formats() == FormatLevel::LAST_AUTOMATIC,
-            };
+            let is_due = site
+                .finalize_at
+                .is_some_and(|at| turmoil::sim_elapsed() >= Some(at));
             // Every node tries until one succeeds, which needs a response from every member.
             if is_due
                 && let Ok(finalization) = node.finalize(false).await

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use hikyaku_cluster::Node;
-use hikyaku_metadata::{Feature, GroupKey, NodeState, Role};
+use hikyaku_metadata::{Feature, FormatLevel, GroupKey, NodeState, Role};
 use hikyaku_queue::Outboxes;
 use hikyaku_raft::Machine as _;
 
@@ -117,7 +117,7 @@ pub async fn bodies(node: &Node) -> BTreeMap<(u32, u64, u32), Vec<u8>> {
     bodies
 }
 
-/// What is missing until the cluster is whole: all nodes up, nothing damaged or moving, each group on
+/// What is missing until the cluster is whole: all nodes up, the latest format level, nothing damaged or moving, each group on
 /// enough nodes that stay and in as many zones as possible, all of its replicas at the same index, and no item in an outbox.
 pub fn missing(machines: &[&Machine], site: &Site) -> Result<(), String> {
     let left = site.leaver.get().copied();
@@ -134,6 +134,10 @@ pub fn missing(machines: &[&Machine], site: &Site) -> Result<(), String> {
         }
     }
     let known = nodes.first().ok_or("no node is left")?;
+    let level = known.catalogue().formats();
+    if level != FormatLevel::LATEST {
+        return Err(format!("the cluster is at {level:?}"));
+    }
     let cluster = known.catalogue().cluster().ok_or("no cluster is known")?;
     if let Some(record) = left.and_then(|left| cluster.node(left))
         && record.state != NodeState::Decommissioned
