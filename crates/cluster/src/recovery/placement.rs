@@ -73,11 +73,8 @@ impl Node {
     ) -> Result<(), RecoveryError> {
         for _ in 0..STEPS_MAX {
             let replicas = self.replicas(group).await?;
-            if replicas
-                .members
-                .get(&kept.0)
-                .is_none_or(Member::is_given_up)
-            {
+            let member = replicas.members.get(&kept.0);
+            if member.is_none_or(|member| member.is_given_up() || member.node != kept.1) {
                 self.step_towards_replacement(group, &replicas, kept)
                     .await?;
             } else if let Some(step) = next_recovery_step(group, &replicas, kept) {

@@ -76,10 +76,15 @@ pub fn next_recovery_step(
 }
 
 /// The commands that make `kept`, a replica on `node`, the only member of a group whose members are all damaged or
-/// abandoned. A cordoned node stays cordoned.
+/// abandoned. A cordoned node stays cordoned. If a member is abandoned, the commands only remove that member, and the
+/// caller plans again.
 ///
-/// The commands must be applied as one log entry, because the group has no voter in between. If the members have
-/// changed by then, the commands remove the last member only if they also add `kept`.
+/// The commands must be applied as one log entry, because the group has no voter in between. They leave the group a
+/// voter, whatever was applied since they were planned:
+///
+/// - If the members have changed, the commands remove the last member only if they also add `kept`.
+/// - If `node` can no longer host a replica, the commands list `kept` on the node of the last member instead. The
+///   caller must therefore check the node of `kept`.
 ///
 /// # Errors
 /// Why the metadata would not add `kept`.
@@ -100,31 +105,54 @@ pub fn plan_replacement(
     if !replicas.members.values().all(Member::is_given_up) {
         return Err(StartMoveError::Moving);
     }
-    let set_state = |state| Command::SetNodeState(SetNodeState { node, state });
-    // Also for an active node, which an operator may cordon before the entry is applied.
-    let mut commands = vec![set_state(NodeState::Active)];
-    let mut version = replicas.version;
-    for replica in replicas.members.keys().copied() {
-        commands.push(Command::ReplicaRemoved(ReplicaRemoved {
+    let remove = |replica, version| {
+        Command::ReplicaRemoved(ReplicaRemoved {
             group,
             replica,
             version,
-        }));
+        })
+    };
+    // A late entry may remove only some members, and an abandoned member does not count as a voter.
+    if let Some((replica, _)) = replicas.abandoned() {
+        return Ok(vec![remove(replica, replicas.version)]);
+    }
+    let mut members = Vec::from_iter(&replicas.members);
+    members.sort_by_key(|(_, member)| member.node == node);
+    // A node with a replica can neither be decommissioned nor become a router. So the node of the last member can
+    // always be made active, and take `kept`.
+    let fallback = members.last().map(|(_, member)| member.node);
+    let fallback = fallback.filter(|fallback| *fallback != node);
+    let mut hosts = vec![host];
+    hosts.extend(fallback.and_then(|fallback| cluster.node(fallback)));
+
+    let set_state = |node, state| Command::SetNodeState(SetNodeState { node, state });
+    let mut commands = Vec::new();
+    // Also for an active node, which an operator may cordon before the entry is applied.
+    for host in &hosts {
+        commands.push(set_state(host.node, NodeState::Active));
+    }
+    let mut version = replicas.version;
+    for (replica, _) in members {
+        commands.push(remove(*replica, version));
         version += 1;
     }
-    commands.extend([
-        Command::StartMove(StartMove {
+    // The first move that starts makes the second one stale.
+    for host in &hosts {
+        commands.push(Command::StartMove(StartMove {
             group,
             version,
-            add: Some((kept, node)),
+            add: Some((kept, host.node)),
             remove: None,
-        }),
-        Command::ReplicaPromoted(ReplicaPromoted {
-            group,
-            replica: kept,
-            version: version + 1,
-        }),
-        set_state(host.state),
-    ]);
+        }));
+    }
+    commands.push(Command::ReplicaPromoted(ReplicaPromoted {
+        group,
+        replica: kept,
+        version: version + 1,
+    }));
+    // The fallback comes first: its drain may continue only while enough other nodes are active.
+    for host in hosts.iter().rev() {
+        commands.push(set_state(host.node, host.state));
+    }
     Ok(commands)
 }

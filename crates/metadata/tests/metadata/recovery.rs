@@ -3,8 +3,9 @@
 use crate::harness::Cluster;
 use crate::moves;
 use hikyaku_metadata::{
-    Command, GroupKey, JoinNode, Member, NodeState, ReplicaDamaged, ReplicaId, ReplicaRemoved,
-    Reply, Role, StartMove, next_recovery_step, plan_replacement,
+    AbandonMove, Command, GroupKey, JoinNode, Member, Metadata, NodeState, ReplicaDamaged,
+    ReplicaId, ReplicaRemoved, Reply, Role, SetNodeState, StartMove, next_recovery_step,
+    plan_replacement,
 };
 use hikyaku_queue::PartitionId;
 use proptest::collection::vec;
@@ -48,6 +49,87 @@ fn recover(cluster: &mut Cluster, kept: (ReplicaId, u64)) -> Vec<(ReplicaId, Mem
         cluster.metadata.validate();
     }
     panic!("no end of steps");
+}
+
+fn join(node: u64, storage: bool) -> Command {
+    Command::JoinNode(JoinNode {
+        node,
+        address: "a:1".to_owned(),
+        zone: String::new(),
+        certificate_name: None,
+        storage,
+    })
+}
+
+/// Damages all replicas, and plans to replace them by one on `node`.
+fn damage_and_plan(cluster: &mut Cluster, node: u64) -> Vec<Command> {
+    let group = GROUP;
+    let members = cluster.metadata.replicas(group).unwrap().members.clone();
+    for replica in members.into_keys() {
+        cluster.ask(
+            1,
+            Command::ReplicaDamaged(ReplicaDamaged { group, replica }),
+        );
+    }
+    let record = cluster.metadata.cluster().unwrap();
+    let replicas = cluster.metadata.replicas(group).unwrap();
+    plan_replacement(record, group, replicas, (NEW, node)).unwrap()
+}
+
+#[test]
+fn a_replacement_leaves_a_voter_if_its_node_can_no_longer_host_one() {
+    let decommission = Command::SetNodeState(SetNodeState {
+        node: 14,
+        state: NodeState::Decommissioning,
+    });
+    for meanwhile in [decommission, join(14, false)] {
+        let mut cluster = Cluster::founded();
+        cluster.ask(1, join(14, true));
+        for node in 11..=13 {
+            let state = NodeState::Cordoned;
+            cluster.ask(1, Command::SetNodeState(SetNodeState { node, state }));
+        }
+        let commands = damage_and_plan(&mut cluster, 14);
+        cluster.ask(1, meanwhile);
+        let nodes = cluster.metadata.cluster().unwrap().nodes.clone();
+
+        cluster.ask_all(1, commands);
+
+        let decoded = Metadata::decode(&cluster.metadata.encode()).unwrap();
+        assert_eq!(decoded.cluster().unwrap().nodes, nodes);
+    }
+}
+
+#[test]
+fn a_late_replacement_leaves_more_than_an_abandoned_replica() {
+    let group = GROUP;
+    let mut cluster = Cluster::founded();
+    cluster.ask(1, join(14, true));
+    let start = StartMove {
+        group,
+        version: 1,
+        add: Some((ReplicaId(1), 14)),
+        remove: None,
+    };
+    cluster.ask(1, Command::StartMove(start));
+    cluster.ask(1, Command::AbandonMove(AbandonMove { group, version: 2 }));
+    let remove = |cluster: &mut Cluster, replica| {
+        let removed = ReplicaRemoved {
+            group,
+            replica: ReplicaId(replica),
+            version: cluster.metadata.replicas(group).unwrap().version,
+        };
+        let reply = cluster.ask(1, Command::ReplicaRemoved(removed));
+        assert!(matches!(reply, Reply::MoveStepped(Ok(_))), "{reply:?}");
+    };
+    damage_and_plan(&mut cluster, 11);
+    remove(&mut cluster, 12);
+    let commands = damage_and_plan(&mut cluster, 13);
+    remove(&mut cluster, 13);
+
+    cluster.ask_all(1, commands);
+
+    Metadata::decode(&cluster.metadata.encode()).unwrap();
 }
 
 #[test]
@@ -181,6 +263,11 @@ proptest! {
         }
         let record = cluster.metadata.cluster().unwrap().clone();
         let node = choice.get(&record.nodes).node;
+        let replicas = cluster.metadata.replicas(group).unwrap();
+        if let Some((replica, _)) = replicas.abandoned() {
+            let version = replicas.version;
+            cluster.ask(1, Command::ReplicaRemoved(ReplicaRemoved { group, replica, version }));
+        }
         let replicas = cluster.metadata.replicas(group).unwrap().clone();
         let Ok(commands) = plan_replacement(&record, group, &replicas, (NEW, node)) else {
             assert!(!record.node(node).unwrap().keeps_replicas());
@@ -207,5 +294,34 @@ proptest! {
         let members = &cluster.metadata.replicas(group).unwrap().members;
         let voter = Member { node, role: Role::Voter };
         assert!(removed.is_some() || members.iter().eq([(&NEW, &voter)]), "{members:?}");
+    }
+
+    #[test]
+    fn a_replacement_leaves_a_valid_state_whatever_nodes_do_meanwhile(
+        earlier in vec(moves::command(), 0..40),
+        meanwhile in vec(moves::command(), 0..40),
+        choice in any::<Index>(),
+    ) {
+        let mut cluster = Cluster::founded();
+        for command in earlier {
+            cluster.ask(1, command);
+        }
+        let nodes = cluster.metadata.cluster().unwrap().nodes.iter();
+        let hosts = Vec::from_iter(nodes.filter(|record| record.keeps_replicas()));
+        if hosts.is_empty() {
+            return Ok(());
+        }
+        let node = choice.get(&hosts).node;
+        let commands = damage_and_plan(&mut cluster, node);
+        // The removal of a last member is left out: only a replacement proposes it.
+        for command in meanwhile {
+            if !matches!(command, Command::ReplicaRemoved(_)) {
+                cluster.ask(1, command);
+            }
+        }
+
+        cluster.ask_all(1, commands);
+
+        Metadata::decode(&cluster.metadata.encode()).unwrap();
     }
 }
