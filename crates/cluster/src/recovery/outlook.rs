@@ -34,13 +34,35 @@ impl Copy {
     pub fn is_only_voter(&self) -> bool {
         self.replica.voters == [BTreeSet::from([self.replica.replica])]
     }
+
+    /// Whether it is the last of two voters. It then has all committed entries, and may make itself the only voter at
+    /// any moment.
+    fn is_last_of_two_voters(&self, copies: &[Copy]) -> bool {
+        let own = &self.replica;
+        let voters = BTreeSet::from_iter(own.voters.iter().flatten());
+        let is_in_every_quorum =
+            voters.len() == 2 && own.voters.iter().all(|set| set.contains(&own.replica));
+        let is_running_voter =
+            |other: &Survivor| voters.contains(&other.replica) && !other.has_failed;
+        // An uncommitted change of the voters keeps one of the sets.
+        let has_moved_on = |other: &Survivor| {
+            other.last > own.last && !other.voters.iter().any(|set| own.voters.contains(set))
+        };
+        let mut others = copies
+            .iter()
+            .map(|copy| &copy.replica)
+            .filter(|other| other.replica != own.replica);
+        !own.is_old
+            && is_in_every_quorum
+            && !others.any(|other| is_running_voter(other) || has_moved_on(other))
+    }
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Outlook<'a> {
     /// A majority of the voters is left, with this as the most complete copy.
     GoesOn(&'a Copy),
-    /// Too few are left. This is the most complete copy.
+    /// Too few are left. This is the most complete copy, or one that has all committed entries.
     Stuck(&'a Copy),
     /// No replica with entries is left.
     Lost,
@@ -49,6 +71,11 @@ pub enum Outlook<'a> {
 /// The outlook of a group of which these replicas are left. The members are those that the most complete copy knows.
 pub fn outlook(copies: &[Copy]) -> Outlook<'_> {
     let with_entries = copies.iter().filter(|copy| copy.replica.last.is_some());
+    // Even if another log is longer: choosing that log could leave the group with two replicas that each vote alone.
+    let mut candidates = with_entries.clone();
+    if let Some(last_voter) = candidates.find(|copy| copy.is_last_of_two_voters(copies)) {
+        return Outlook::Stuck(last_voter);
+    }
     // Of two that are equal, one that still has all that it confirmed; then a voter, as a learner may have been abandoned.
     let best = with_entries.max_by_key(|Copy { replica, .. }| {
         let mut voters = replica.voters.iter().flatten();
@@ -158,6 +185,24 @@ mod tests {
             copy(4, (3, 99), false, THREE),
         ];
         assert_eq!(outlook(&same), Outlook::Stuck(&same[0]));
+    }
+
+    #[test]
+    fn the_last_of_two_voters_is_chosen_unless_it_may_lack_committed_entries() {
+        const TWO: &[&[u64]] = &[&[1, 2]];
+        let growing: &[&[u64]] = &[&[1, 2], &[1, 2, 3]];
+        let recovered: &[&[u64]] = &[&[2]];
+        for (is_stale, later_voters, chosen) in [
+            (false, TWO, 0),
+            (false, growing, 0),
+            (false, recovered, 1),
+            (true, TWO, 1),
+        ] {
+            let mut failed = copy(2, (3, 99), true, later_voters);
+            failed.replica.has_failed = true;
+            let copies = [copy(1, (3, 90), is_stale, TWO), failed];
+            assert_eq!(outlook(&copies), Outlook::Stuck(&copies[chosen]));
+        }
     }
 
     #[test]

@@ -11,10 +11,9 @@ use hikyaku_test_node::{NodeBuilder, Wires};
 use hikyaku_test_support::wait::until;
 use tokio::time::sleep;
 
-use super::failed_replicas::two_queues;
 use super::membership::{join, wait_for_record, wait_until_on};
 use super::recovery::order;
-use super::support::{cluster, disks, drain, lose_all, message, send, start};
+use super::support::{cluster, disks, drain, lose_all, message, send, start, two_queues};
 
 /// Longer than elections and reports of damaged replicas.
 const SETTLED: Duration = Duration::from_secs(30);

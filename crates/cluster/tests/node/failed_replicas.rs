@@ -3,18 +3,19 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hikyaku_cluster::{
-    ApplyObserver, ConditionKind, Node, NodeParts, RecoveryError, RecoveryOrder,
-};
+use hikyaku_cluster::{ApplyObserver, ConditionKind, Node, RecoveryError, RecoveryOrder};
 use hikyaku_metadata::{GroupKey, QueueRecord};
 use hikyaku_queue::{Outcome, PartitionId, Reply};
 use hikyaku_storage::{CrashKind, SimDisk};
-use hikyaku_test_node::{NoBootstrap, NodeBuilder, Wires, address};
+use hikyaku_test_node::{NodeBuilder, Wires};
 use hikyaku_test_support::wait::until;
 
 use super::membership::wait_until_replicated;
 use super::recovery::order;
-use super::support::{disks, drain, hosted, lose_all, message, queue, send, start, try_send};
+use super::support::{
+    disks, drain, hosted, lose_all, message, partition_of, send, start, start_with_raft, try_send,
+    two_queues,
+};
 
 /// The number of the message on which [`Bug`] panics.
 const POISON: u8 = 13;
@@ -34,46 +35,13 @@ impl ApplyObserver for Bug {
 }
 
 async fn start_with_bug(builder: NodeBuilder) -> Arc<Node> {
-    let raft = builder.open_replicas().expect("a storage node");
-    let parts = NodeParts {
-        peers: builder.peers,
-        replicas: Some(Arc::clone(&raft)),
-        clock: builder.clock,
-        entropy: Arc::new(seeded::fill_bytes),
-        processor: None,
-        catalogue: builder.catalogue,
-        time_notes: builder.time_notes,
-        wrapping: builder.wrapping,
-        observer: Some(Arc::new(Bug)),
-    };
-    let node = Node::start(builder.settings, parts).await.expect("starts");
-    let listening = raft.serve(address(node.id()), Arc::new(NoBootstrap));
-    listening.await.expect("listens");
+    let (node, _) = start_with_raft(builder, Some(Arc::new(Bug))).await;
     node
 }
 
 fn failure(node: &Node) -> Option<String> {
     let kind = ConditionKind::from_name("replica_failed")?;
     node.conditions().detail(kind)
-}
-
-fn partition_of(queue: &QueueRecord) -> PartitionId {
-    queue.descriptor.spread[0]
-}
-
-/// Creates two queues in different partitions, each with the message 1.
-pub async fn two_queues(node: &Node) -> [Arc<QueueRecord>; 2] {
-    until("the node is ready", || node.is_ready()).await;
-    let first = queue(node, "first", false).await;
-    for number in 0..20 {
-        let other = queue(node, &format!("other-{number}"), false).await;
-        if partition_of(&other) != partition_of(&first) {
-            send(node, &first, vec![message(1)]).await;
-            send(node, &other, vec![message(1)]).await;
-            return [first, other];
-        }
-    }
-    panic!("all queues are in one partition");
 }
 
 async fn stop(node: Arc<Node>, disk: &SimDisk) -> Arc<SimDisk> {

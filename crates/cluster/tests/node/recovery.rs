@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::future::poll_fn;
-use std::pin::pin;
+use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
@@ -14,13 +14,12 @@ use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{NodeBuilder, Wires};
 use hikyaku_test_support::wait::{Wait, retry};
 
-use super::failed_replicas::two_queues;
 use super::membership::{
     join, wait_for_record, wait_until_on, wait_until_replicated, wait_until_spread,
 };
 use super::support::{
     Expect, bodies, cluster, disks, drain, lose, lose_all, message, queue, receive_all, send,
-    start_founders, try_send, up_to,
+    start_founders, try_send, two_queues, up_to,
 };
 
 pub fn order(lost: &[u64]) -> RecoveryOrder {
@@ -31,9 +30,8 @@ pub fn order(lost: &[u64]) -> RecoveryOrder {
     }
 }
 
-/// Runs a recovery on `node`, and stalls it for a while when it has begun to decommission `lost`.
-pub async fn stall_after_giving_up<F: Future>(recovery: F, node: &Node, lost: u64) -> F::Output {
-    let mut recovery = pin!(recovery);
+/// Runs a recovery on `node` until it has begun to decommission `lost`.
+pub async fn run_until_given_up(mut recovery: Pin<&mut impl Future>, node: &Node, lost: u64) {
     let until_given_up = poll_fn(|context| {
         assert!(recovery.as_mut().poll(context).is_pending());
         let cluster = node.catalogue().cluster().expect("bootstrapped");
@@ -43,6 +41,12 @@ pub async fn stall_after_giving_up<F: Future>(recovery: F, node: &Node, lost: u6
         }
     });
     until_given_up.await;
+}
+
+/// Runs a recovery on `node`, and stalls it for a while when it has begun to decommission `lost`.
+pub async fn stall_after_giving_up<F: Future>(recovery: F, node: &Node, lost: u64) -> F::Output {
+    let mut recovery = pin!(recovery);
+    run_until_given_up(recovery.as_mut(), node, lost).await;
     tokio::time::sleep(Duration::from_secs(30)).await;
     recovery.await
 }

@@ -6,14 +6,15 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_cluster::{
-    Node, NodeSettings, Outgoing, PartitionHandle, ReceiveError, ReceiveRequest, Received,
-    SendFailure,
+    ApplyObserver, Node, NodeParts, NodeSettings, Outgoing, PartitionHandle, ReceiveError,
+    ReceiveRequest, Received, SendFailure,
 };
 use hikyaku_metadata::{Attributes, CreateQueue, QueueRecord, TenantId};
 use hikyaku_queue::{Command, MessageId, Operation, PartitionId, RequestId, Sent};
+use hikyaku_raft::RaftNode;
 use hikyaku_records::Records;
 use hikyaku_storage::SimDisk;
-use hikyaku_test_node::{NodeBuilder, Wires};
+use hikyaku_test_node::{NoBootstrap, NodeBuilder, Wires, address};
 use hikyaku_test_support::wait::until;
 use tokio::task::JoinHandle;
 
@@ -209,6 +210,29 @@ pub async fn start_ready(builder: NodeBuilder) -> Arc<Node> {
     node
 }
 
+/// Starts a storage node, and also returns its replicas.
+pub async fn start_with_raft(
+    builder: NodeBuilder,
+    observer: Option<Arc<dyn ApplyObserver>>,
+) -> (Arc<Node>, Arc<RaftNode>) {
+    let raft = builder.open_replicas().expect("a storage node");
+    let parts = NodeParts {
+        peers: builder.peers,
+        replicas: Some(Arc::clone(&raft)),
+        clock: builder.clock,
+        entropy: Arc::new(seeded::fill_bytes),
+        processor: None,
+        catalogue: builder.catalogue,
+        time_notes: builder.time_notes,
+        wrapping: builder.wrapping,
+        observer,
+    };
+    let node = Node::start(builder.settings, parts).await.expect("starts");
+    let listening = raft.serve(address(node.id()), Arc::new(NoBootstrap));
+    listening.await.expect("listens");
+    (node, raft)
+}
+
 /// Sends messages, and gives the first refusal.
 pub async fn try_send(
     node: &Node,
@@ -250,6 +274,25 @@ pub async fn queue_with(
         ..new_queue(TenantId::DEFAULT, name)
     };
     create_queue(node, create).await
+}
+
+pub fn partition_of(queue: &QueueRecord) -> PartitionId {
+    queue.descriptor.spread[0]
+}
+
+/// Creates two queues in different partitions, each with the message 1.
+pub async fn two_queues(node: &Node) -> [Arc<QueueRecord>; 2] {
+    until("the node is ready", || node.is_ready()).await;
+    let first = queue(node, "first", false).await;
+    for number in 0..20 {
+        let other = queue(node, &format!("other-{number}"), false).await;
+        if partition_of(&other) != partition_of(&first) {
+            send(node, &first, vec![message(1)]).await;
+            send(node, &other, vec![message(1)]).await;
+            return [first, other];
+        }
+    }
+    panic!("all queues are in one partition");
 }
 
 /// A node and a standard queue.

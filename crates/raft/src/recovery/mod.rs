@@ -93,7 +93,11 @@ impl GroupCore {
         let written = tokio::time::timeout(ORDER_LIMIT, written).await;
         written
             .map_err(|_| io::Error::from(io::ErrorKind::TimedOut))?
-            .unwrap_or_else(|_| Err(io::Error::other("the replica was closed")))
+            .map_err(|_| {
+                io::Error::other(
+                    "the replica was closed, or another recovery has taken it over; run the command again",
+                )
+            })?
     }
 }
 
