@@ -79,6 +79,9 @@ pub struct PromiseRequest {
     /// replicas that each group is to begin with; 0: not told
     #[prost(uint32, tag = "3")]
     pub replication: u32,
+    /// whether the cluster is to encrypt from its start; absent up to 0.31.0
+    #[prost(bool, optional, tag = "4")]
+    pub encrypts: ::core::option::Option<bool>,
 }
 #[derive(Clone, PartialEq, Eq, Hash, ::prost::Message)]
 pub struct PromiseResponse {

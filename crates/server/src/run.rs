@@ -186,6 +186,7 @@ async fn run_node(
             Arc::clone(&net),
             Arc::clone(&clock),
             clients.startup_status.clone(),
+            &wrapping,
         )
     });
     let storage = OptionFuture::from(opening).await.transpose()?;

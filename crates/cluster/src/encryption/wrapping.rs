@@ -51,7 +51,8 @@ impl WrappingKeys {
         }
     }
 
-    pub(crate) fn encrypts_new_cluster(&self) -> bool {
+    /// Whether a cluster that this node bootstraps encrypts from its start.
+    pub fn encrypts_new_cluster(&self) -> bool {
         self.on_bootstrap && (self.sealing.is_some() || self.service.is_some())
     }
 

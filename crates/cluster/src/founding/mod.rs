@@ -28,7 +28,7 @@ use hikyaku_tasks::Mutex;
 pub use members::{KnownCluster, MemberAddress};
 use members::{PeerAnswer, members_to_wire, stage_to_wire};
 pub use rules::{AlreadyFounded, Founded, FoundingSettings, FoundingStage};
-use rules::{FoundingNode, PeerStage, Step, WaitReason};
+use rules::{FoundingNode, PeerStage, SharedSettings, Step, WaitReason};
 
 use crate::node::Node;
 use crate::ports::Entropy;
@@ -219,10 +219,12 @@ impl Founding {
         peers: &FoundingPeers,
     ) -> io::Result<Result<Founded, Vec<WaitReason>>> {
         let (request, others) = self.with(|state| {
+            let settings = state.shared_settings();
             let request = wire::PromiseRequest {
                 founder: state.node(),
-                peers: state.peers().to_vec(),
-                replication: state.replication(),
+                peers: settings.peers,
+                replication: settings.replication,
+                encrypts: settings.encrypts,
             };
             (request, state.others())
         });
@@ -279,7 +281,12 @@ impl Founding {
 
     fn promise(&self, request: &wire::PromiseRequest) -> Result<u64, String> {
         let mut state = self.state.lock();
-        let granted = state.promise(request.founder, &request.peers, request.replication);
+        let settings = SharedSettings {
+            peers: request.peers.clone(),
+            replication: request.replication,
+            encrypts: request.encrypts,
+        };
+        let granted = state.promise(request.founder, settings);
         if let Some(stage) = granted.map_err(|refusal| refusal.to_string())? {
             self.volume
                 .store(&stage)

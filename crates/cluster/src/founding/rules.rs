@@ -13,8 +13,21 @@ pub struct FoundingSettings {
     pub partitions: u32,
     /// How many replicas each group gets then, the same for all founding peers.
     pub replication: u32,
+    /// Whether the cluster is to encrypt from its start, the same for all founding peers.
+    pub encrypts: bool,
     /// Drawn at the start of this process.
     pub process: u64,
+}
+
+/// The settings that a founder sends to the other founding peers, which must have the same.
+#[derive(Clone, Debug)]
+pub struct SharedSettings {
+    /// Sorted, without duplicates.
+    pub peers: Vec<String>,
+    /// 0 from a release that does not send it.
+    pub replication: u32,
+    /// `None` from a release that does not send it.
+    pub encrypts: Option<bool>,
 }
 
 /// A cluster as it was founded. It never changes.
@@ -142,6 +155,12 @@ pub enum Refusal {
         /// The replication of the node that asked.
         asked: u32,
     },
+    /// The first election would decide whether the cluster encrypts.
+    #[error(
+        "the receiving node and the bootstrapping node disagree on whether the new cluster encrypts; \
+         give all nodes the same wrapping key and the same encryption.on_bootstrap"
+    )]
+    OtherEncryption,
     /// It has promised another node, and a promise is given once.
     #[error("already accepted a bootstrap request from node {0:016x}")]
     Promised(u64),
@@ -177,6 +196,7 @@ pub struct FoundingNode {
     peers: Vec<String>,
     partitions: u32,
     replication: u32,
+    encrypts: bool,
     stage: FoundingStage,
 }
 
@@ -194,6 +214,7 @@ impl FoundingNode {
             peers,
             partitions: settings.partitions,
             replication: settings.replication,
+            encrypts: settings.encrypts,
             stage,
         }
     }
@@ -206,12 +227,12 @@ impl FoundingNode {
         &self.stage
     }
 
-    pub fn peers(&self) -> &[String] {
-        &self.peers
-    }
-
-    pub fn replication(&self) -> u32 {
-        self.replication
+    pub fn shared_settings(&self) -> SharedSettings {
+        SharedSettings {
+            peers: self.peers.clone(),
+            replication: self.replication,
+            encrypts: Some(self.encrypts),
+        }
     }
 
     /// The addresses of the other founding peers.
@@ -314,18 +335,21 @@ impl FoundingNode {
         obstacles
     }
 
-    /// Whether to promise. A returned stage must be on disk and entered before the promise is sent. A founder
-    /// of an earlier release does not send its replication; it is 0 then.
+    /// Whether to promise. A returned stage must be on disk and entered before the promise is sent.
     pub fn promise(
         &self,
         founder: u64,
-        peers: &[String],
-        replication: u32,
+        settings: SharedSettings,
     ) -> Result<Option<FoundingStage>, Refusal> {
+        let SharedSettings {
+            peers,
+            replication,
+            encrypts,
+        } = settings;
         if peers != self.peers {
             return Err(Refusal::OtherPeers {
                 own: self.peers.clone(),
-                asked: peers.to_vec(),
+                asked: peers,
             });
         }
         if replication != 0 && replication != self.replication {
@@ -333,6 +357,9 @@ impl FoundingNode {
                 own: self.replication,
                 asked: replication,
             });
+        }
+        if encrypts.is_some_and(|encrypts| encrypts != self.encrypts) {
+            return Err(Refusal::OtherEncryption);
         }
         match &self.stage {
             FoundingStage::Empty => Ok(Some(FoundingStage::Promised { founder })),

@@ -108,6 +108,7 @@ impl Kept {
             peers: contacts.clone(),
             partitions: 2,
             replication: 3,
+            encrypts: false,
             process,
         };
         let volume = Arc::clone(&self.volume);

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use hikyaku_cluster::{
     CatalogueCopy, Clock, Entropy, Founding, FoundingSettings, METADATA_GROUP, PeerWallClock,
-    SystemEntropy,
+    SystemEntropy, WrappingKeys,
 };
 use hikyaku_raft::{Identity, Net, Peers, Process, RaftNode, salvage_as_stale};
 use hikyaku_storage::{Disk, Log, LogConfig, OpenError, Salvage, Work, restore_quarantined_log};
@@ -47,6 +47,7 @@ impl Storage {
         net: Arc<dyn Net>,
         clock: Arc<dyn Clock>,
         status: watch::Sender<String>,
+        wrapping: &WrappingKeys,
     ) -> Result<Self, RunError> {
         let unusable = |source| RunError::Volume {
             path: config.data_dir.clone(),
@@ -73,6 +74,7 @@ impl Storage {
             peers: cluster.peers.iter().map(|peer| peer.0.clone()).collect(),
             partitions: cluster.partitions,
             replication: cluster.replication.into(),
+            encrypts: wrapping.encrypts_new_cluster(),
             process,
         };
         let founding = Founding::open(settings, membership.clone(), Arc::new(SystemEntropy));

@@ -15,6 +15,7 @@ fn settings(node: u64, peer: usize, count: usize) -> FoundingSettings {
         peers: (0..count).rev().map(address).collect(),
         partitions: 32,
         replication: 3,
+        encrypts: false,
         process: 1,
     }
 }
@@ -115,7 +116,8 @@ impl World {
         {
             return;
         }
-        let (node, peers) = (founder.node(), founder.peers().to_vec());
+        let node = founder.node();
+        let shared = founder.shared_settings();
         let asked = self.machines[peer].promises.len();
         let others: Vec<usize> = (0..self.machines.len()).filter(|o| *o != peer).collect();
         if let Some(other) = others.get(asked) {
@@ -123,7 +125,7 @@ impl World {
                 return;
             };
             let promised = (founding.node(), address(*other));
-            match founding.promise(node, &peers, 3) {
+            match founding.promise(node, shared) {
                 Ok(Some(stage)) => self.enter(*other, stage),
                 Ok(None) => {}
                 Err(_) => return,
@@ -319,7 +321,7 @@ fn replicas_of_the_founding_are_opened_once_and_not_by_nodes_that_join() {
 fn lists_that_differ_are_never_founded_together() {
     let one = FoundingNode::new(settings(1, 0, 3), FoundingStage::Empty);
     let other = FoundingNode::new(settings(2, 1, 2), FoundingStage::Empty);
-    let refused = other.promise(one.node(), one.peers(), 3);
+    let refused = other.promise(one.node(), one.shared_settings());
     assert!(matches!(refused, Err(Refusal::OtherPeers { .. })));
 }
 
@@ -328,11 +330,37 @@ fn lists_that_differ_are_never_founded_together() {
 fn nodes_that_would_place_the_groups_differently_found_nothing_together() {
     let one = FoundingNode::new(settings(1, 0, 3), FoundingStage::Empty);
     let other = FoundingNode::new(settings(2, 1, 3), FoundingStage::Empty);
-    let refused = other.promise(one.node(), one.peers(), 1);
+    let with_replication = |replication| SharedSettings {
+        replication,
+        ..one.shared_settings()
+    };
+    let refused = other.promise(one.node(), with_replication(1));
     let differs = Refusal::OtherReplication { own: 3, asked: 1 };
     assert_eq!(refused, Err(differs));
-    let untold = other.promise(one.node(), one.peers(), 0);
+    let untold = other.promise(one.node(), with_replication(0));
     assert!(untold.is_ok(), "{untold:?}");
+}
+
+#[test]
+fn nodes_that_disagree_on_encryption_found_nothing_together() {
+    let [plain, encrypting] = [false, true].map(|encrypts| {
+        let settings = FoundingSettings {
+            encrypts,
+            ..settings(2, 1, 3)
+        };
+        FoundingNode::new(settings, FoundingStage::Empty)
+    });
+    for (founder, other) in [(&plain, &encrypting), (&encrypting, &plain)] {
+        let refused = other.promise(1, founder.shared_settings());
+        assert_eq!(refused, Err(Refusal::OtherEncryption));
+        assert!(other.promise(1, other.shared_settings()).is_ok());
+
+        let of_older_release = SharedSettings {
+            encrypts: None,
+            ..founder.shared_settings()
+        };
+        assert!(other.promise(1, of_older_release).is_ok());
+    }
 }
 
 #[test]
