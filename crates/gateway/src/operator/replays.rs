@@ -87,11 +87,8 @@ fn start_of_period(
             format!("The history starts at {}.", timestamp(first_ms)),
         ),
         (Some(from_ms), _) => Ok(from_ms),
-        // Not `start_ms`, which is too late if the clocks were set back. Those of nodes also differ a little.
-        (None, _) => {
-            let kept_seconds = source.options().history_seconds.map_or(0, u64::from);
-            Ok(now_ms.saturating_sub((kept_seconds + 1) * 1_000))
-        }
+        // Not `start_ms`, which is too late if this node's clock is ahead, or if the clocks were set back.
+        (None, _) => Ok(0),
     }
 }
 
@@ -181,8 +178,14 @@ async fn describe(source: &QueueRecord, call: &Call<'_>) -> Result<ReplayDescrip
         true => delay_reason(source, &order, call).await,
         false => None,
     };
+    // A replay of the whole history shows where the history began when the replay started.
+    let as_of_ms = if order.from_ms == 0 {
+        order.started_ms
+    } else {
+        0
+    };
     let first_ms = source
-        .history_start_ms(0)
+        .history_start_ms(as_of_ms)
         .unwrap_or(0)
         .max(source.created_at_ms);
     description.replay = Some(Replay {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hikyaku_metadata::{Limit, TenantState};
+use hikyaku_test_node::PausedClock;
 use hikyaku_test_support::wait::{Wait, retry_unless};
 use serde_json::{Value, json};
 use tokio::time::{Instant, sleep, sleep_until};
@@ -567,4 +568,14 @@ async fn a_suspension_holds_replays_and_move_tasks() {
     );
     fixture.set_state(BOB, TenantState::Active).await;
     assert_eq!(arrived().await, (8 - copies, 8 - moves));
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_replay_without_a_start_copies_the_whole_history_while_the_clocks_are_far_ahead() {
+    let queues = Queues::start("jobs", json!({})).await;
+    queues.send_numbers(2).await;
+    queues.pause().await;
+    PausedClock::set_ahead(Duration::from_hours(24));
+
+    assert_eq!(queues.replay(json!({})).await, ["0", "1"]);
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hikyaku_metadata::{Feature, SubscriptionRecord, SubscriptionState};
+use hikyaku_metadata::{Feature, QueueRecord, SubscriptionRecord, SubscriptionState};
 use hikyaku_queue::ReplayState;
 use hikyaku_sns::archive::{ARCHIVE_POLICY, retention_seconds};
 use hikyaku_sns::error::{ErrorCode, SnsError};
@@ -13,7 +13,10 @@ use super::call::Call;
 use super::errors::of_call;
 
 /// How far the clock of a client may be ahead, in ms.
-pub(super) const CLOCK_SKEW_MS: u64 = 60_000;
+const CLOCK_SKEW_MS: u64 = 60_000;
+
+/// How far the clock of the process that has reported an archive's beginning may be ahead of this one, in ms.
+const PEER_SKEW_MS: u64 = 1_000;
 
 /// Two replays that are ordered within this time count as concurrent, in ms.
 const CONCURRENT_MS: u64 = 1_000;
@@ -50,19 +53,30 @@ pub(super) fn order(
     Ok(())
 }
 
-/// The policy's period. If that includes the archive's beginning, it starts at 0, because a clock that is behind dates the
-/// first messages earlier.
+/// The `BeginningArchiveTime` of a topic at the time of day `now_ms`; `None` without an archive.
+pub(super) fn archive_beginning_ms(topic: &QueueRecord, now_ms: u64) -> Option<u64> {
+    let start_ms = topic.history_start_ms(now_ms)?;
+    // A creation in the future was dated by wrong clocks. No replay could start there.
+    if topic.created_at_ms > now_ms + CLOCK_SKEW_MS {
+        return Some(start_ms);
+    }
+    Some(start_ms.max(topic.created_at_ms))
+}
+
+/// The policy's period. A period that includes the archive's beginning starts at 0, because the archive may hold messages
+/// from before that beginning. A clock that is behind dates the first messages earlier, and a clock that is ahead dates the
+/// beginning later.
 fn period_to_replay(
     call: &Call<'_>,
     attributes: &BTreeMap<String, String>,
 ) -> Option<(u64, Option<u64>)> {
     let (from_ms, until_ms) = SubscriptionAttributes(attributes).replay_period()?;
-    let is_from_beginning = call.topic().is_ok_and(|topic| {
-        let start_ms = topic.history_start_ms(0).unwrap_or(0);
-        // A beginning in the future was dated by clocks that have since been set back.
-        let latest_ms = call.node.clock().wall_ms() + CLOCK_SKEW_MS;
-        (from_ms..=latest_ms).contains(&start_ms.max(topic.created_at_ms))
-    });
+    let now_ms = call.node.clock().wall_ms();
+    let topic = call.topic().ok();
+    let beginning_ms = topic.and_then(|topic| archive_beginning_ms(topic, now_ms + PEER_SKEW_MS));
+    // A beginning in the future was dated by clocks that have since been set back.
+    let included = from_ms..=now_ms + CLOCK_SKEW_MS;
+    let is_from_beginning = beginning_ms.is_some_and(|at_ms| included.contains(&at_ms));
     Some((if is_from_beginning { 0 } else { from_ms }, until_ms))
 }
 

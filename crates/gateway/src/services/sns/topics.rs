@@ -145,11 +145,7 @@ pub(super) fn attributes(call: &Call<'_>) -> Result<AttributeMap, SnsError> {
     let mut all = in_shown_region(call, attributes_of(&topic))
         .describe(&call.topic_arn(&topic), [confirmed, pending, deleted]);
     let now_ms = call.node.clock().wall_ms();
-    if let Some(mut start_ms) = topic.history_start_ms(now_ms) {
-        // A creation in the future was dated by wrong clocks. No replay could start there.
-        if topic.created_at_ms <= now_ms + super::replays::CLOCK_SKEW_MS {
-            start_ms = start_ms.max(topic.created_at_ms);
-        }
+    if let Some(start_ms) = super::replays::archive_beginning_ms(&topic, now_ms) {
         all.insert("BeginningArchiveTime".to_owned(), timestamp(start_ms));
     }
     Ok(all.into())

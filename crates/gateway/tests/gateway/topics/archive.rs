@@ -131,6 +131,22 @@ async fn a_replay_from_the_beginning_has_messages_that_a_slow_clock_dated_earlie
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn the_beginning_selects_the_whole_archive_while_the_clocks_are_far_ahead() {
+    let archive = Archive::start().await;
+    archive.publish(0..2).await;
+    let subscription = archive.subscribe().await;
+    PausedClock::set_ahead(Duration::from_hours(30 * 24));
+    let members = json!({ "TopicArn": archive.topic });
+    let topic = archive.fixture.sns(ALICE, "GetTopicAttributes", members);
+    let beginning = topic.await["Attributes"]["BeginningArchiveTime"].take();
+
+    let period = json!({ "StartingPoint": beginning });
+    archive.replay(&subscription, period).await;
+
+    assert_eq!(archive.arrived().await, "01");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_beginning_in_the_future_does_not_extend_a_replay() {
     let archive = Archive::start().await;
     PausedClock::set_back(Duration::from_secs(3600));
