@@ -24,20 +24,21 @@ use super::backlog;
 use super::clients::{self, CLIENTS, DeadLetters};
 use super::faults::{Fault, FaultPlan, Faults, Frequency, Victims};
 use super::machine::Machine;
+use super::one_of::one_of;
 use super::options::client::Client;
 use super::options::workload;
 use super::place::{LONGEST_RUN, Place};
 use super::ports::{MachineClocks, Slept};
 use super::queues::{Dialer, Kind, Spread};
+use super::random_shape;
 use super::rare_paths;
 use super::replicas;
 use super::router_polls::RouterPolls;
 use super::runner::{FIRED, Outcome};
-use super::shape;
 use super::site::{Site, Topology, simulation};
 use super::status::{Health, Monitor, Stalls};
 use super::tenants::Load;
-use super::variation::{self, one_of};
+use super::variation;
 
 /// When set, what the replicas applied is written to this file, a command a line.
 const ENTRIES: &str = "HIKYAKU_ENTRIES";
@@ -205,7 +206,7 @@ fn run_setup(seed: u64, setup: Setup) -> Outcome {
     if has_backlog {
         variation::draw_backlog(&mut site, &mut rng);
     }
-    site.shape.draw_tenants(&mut rng);
+    random_shape::draw_tenants(&mut site.shape, &mut rng);
     site.shape.routers = site.shape.routers.max(fewest_routers);
     let has_router = site.shape.routers > 0;
     site.router_polls = has_router.then(RouterPolls::default);
@@ -250,7 +251,7 @@ pub fn under_faults(
 ) -> History {
     let mut rng = StdRng::seed_from_u64(seed);
     let mut sim = simulation(seed, LONGEST_RUN, wall_start);
-    shape::print(site);
+    random_shape::print(site);
     let servers = site.servers();
     let slept = Slept::default();
     let mut machines = BTreeMap::new();

@@ -15,9 +15,9 @@ use turmoil::Sim;
 
 use super::faults::{Change, Fault, Faults};
 use super::machine::{Ended, Machine};
+use super::one_of::one_of;
 use super::ports::Slept;
 use super::site::{HOSTS, Site, host};
-use super::variation::one_of;
 use super::{bit_rot, clients, rare_paths, replicas};
 
 /// Of simulated time: a run that is not over by then has stopped.

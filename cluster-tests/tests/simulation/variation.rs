@@ -7,11 +7,12 @@ use std::time::Duration;
 use hikyaku_metadata::FormatLevel;
 use hikyaku_server::Config;
 use rand::rngs::StdRng;
-use rand::seq::IndexedRandom;
 use rand::{RngExt, SeedableRng};
 
 use super::backlog::{Backlog, FILL_PERCENTS, FILL_TIME, WORKING_BYTES};
-use super::shape::{self, Shape};
+use super::one_of::one_of;
+use super::random_shape;
+use super::shape::zone_name;
 use super::site::{Site, Topology};
 
 /// When the operator begins to finalize: within the faults.
@@ -20,27 +21,22 @@ const FINALIZE_MS: std::ops::Range<u64> = 3_000..16_000;
 /// The share of the runs in which queues, topics and buses keep changing their partitions.
 const SPREAD_CHANGES_SHARE: f64 = 0.7;
 
-/// One of the values. One that is repeated is more likely.
-pub fn one_of<T: Copy, const N: usize>(rng: &mut StdRng, values: [T; N]) -> T {
-    *values.choose(rng).expect("there are values")
-}
-
 /// A site with at least these nodes and at most these replicas, and with the seed's settings.
 pub fn site(seed: u64, topology: Topology) -> Site {
     // The faults of a seed must not depend on its settings.
     let rng = &mut StdRng::seed_from_u64(seed.rotate_left(32) ^ 1);
     let most = topology.replication;
     let mut site = Site::new(Topology {
-        founders: shape::draw_nodes(rng, topology.founders),
+        founders: random_shape::draw_nodes(rng, topology.founders),
         replication: most - one_of(rng, [0, 0, 0, 0, 1, 2]),
         ..topology
     });
-    site.shape = Shape::draw(rng);
+    site.shape = random_shape::draw(rng);
     let config = &mut site.config;
     draw_cluster(config, rng);
     // A larger cluster would otherwise have many nodes without a replica.
     config.cluster.partitions += (site.topology.founders / 3 - 1) as u32;
-    config.cluster.leader_zone = site.shape.has_leader_zone.then(|| shape::zone_name(0));
+    config.cluster.leader_zone = site.shape.has_leader_zone.then(|| zone_name(0));
     draw_raft(config, rng);
     draw_storage(config, rng);
     // A cluster that encrypts from its start needs the latest level.
