@@ -18,6 +18,9 @@ const CLOCK_SKEW_MS: u64 = 60_000;
 /// How far the clock of the process that has reported an archive's beginning may be ahead of this one, in ms.
 const PEER_SKEW_MS: u64 = 1_000;
 
+/// How long a client may take from reading an archive's beginning to starting a replay there, in ms.
+const REPORT_AGE_MS_MAX: u64 = 600_000;
+
 /// Two replays that are ordered within this time count as concurrent, in ms.
 const CONCURRENT_MS: u64 = 1_000;
 
@@ -63,8 +66,8 @@ pub(super) fn archive_beginning_ms(topic: &QueueRecord, now_ms: u64) -> Option<u
     Some(start_ms.max(topic.created_at_ms))
 }
 
-/// The policy's period. A period that includes the archive's beginning starts at 0, because the archive may hold messages
-/// from before that beginning. A clock that is behind dates the first messages earlier, and a clock that is ahead dates the
+/// The policy's period. A period that selects the whole archive starts at 0, because the archive may hold messages from
+/// before its beginning. A clock that is behind dates the first messages earlier, and a clock that is ahead dates the
 /// beginning later.
 fn period_to_replay(
     call: &Call<'_>,
@@ -72,12 +75,23 @@ fn period_to_replay(
 ) -> Option<(u64, Option<u64>)> {
     let (from_ms, until_ms) = SubscriptionAttributes(attributes).replay_period()?;
     let now_ms = call.node.clock().wall_ms();
-    let topic = call.topic().ok();
-    let beginning_ms = topic.and_then(|topic| archive_beginning_ms(topic, now_ms + PEER_SKEW_MS));
-    // A beginning in the future was dated by clocks that have since been set back.
+    let is_whole = call
+        .topic()
+        .is_ok_and(|topic| selects_whole_archive(topic, from_ms, now_ms));
+    Some((if is_whole { 0 } else { from_ms }, until_ms))
+}
+
+/// Whether a starting point precedes the creation of the archive, or is a `BeginningArchiveTime` that was just reported.
+///
+/// Other points before that beginning keep their meaning, because a client with a correct clock may have chosen them.
+fn selects_whole_archive(topic: &QueueRecord, from_ms: u64, now_ms: u64) -> bool {
+    // A time in the future was dated by clocks that have since been set back.
     let included = from_ms..=now_ms + CLOCK_SKEW_MS;
-    let is_from_beginning = beginning_ms.is_some_and(|at_ms| included.contains(&at_ms));
-    Some((if is_from_beginning { 0 } else { from_ms }, until_ms))
+    let enabled_ms = topic.history_start_ms(0).unwrap_or(0);
+    let is_before_creation = included.contains(&enabled_ms.max(topic.created_at_ms));
+    let is_reported = archive_beginning_ms(topic, now_ms + PEER_SKEW_MS)
+        .is_some_and(|at_ms| included.contains(&at_ms) && at_ms - from_ms <= REPORT_AGE_MS_MAX);
+    is_before_creation || is_reported
 }
 
 /// Whether the call's subscription has a running replay that was ordered a moment ago.

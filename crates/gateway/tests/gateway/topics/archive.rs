@@ -147,6 +147,21 @@ async fn the_beginning_selects_the_whole_archive_while_the_clocks_are_far_ahead(
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_later_starting_point_holds_while_the_clocks_are_far_ahead() {
+    let archive = Archive::start().await;
+    archive.publish(0..1).await;
+    let start = archive.pause().await;
+    archive.publish(1..2).await;
+    let subscription = archive.subscribe().await;
+    PausedClock::set_ahead(Duration::from_hours(30 * 24));
+
+    let period = json!({ "StartingPoint": start });
+    archive.replay(&subscription, period).await;
+
+    assert_eq!(archive.arrived().await, "1");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_beginning_in_the_future_does_not_extend_a_replay() {
     let archive = Archive::start().await;
     PausedClock::set_back(Duration::from_secs(3600));
