@@ -278,7 +278,7 @@ pub fn under_faults(
         founders,
         spares,
         routers,
-        zones: &site.founders_by_zone(),
+        zones: &site.nodes_by_zone(),
     };
     let start_ms = sim.elapsed().as_millis() as u64;
     let plan = FaultPlan {
@@ -495,6 +495,13 @@ impl<'a> Run<'a> {
         }
         println!("{FIRED}ReplicasCompared {}", self.compared);
         println!("{FIRED}SpreadChanges {}", self.site.spread_changes.count());
+        if self.site.shape.idle_polls > 0 {
+            println!("{FIRED}IdlePollsEnded {}", self.site.idle_polls.ended());
+        }
+        if self.site.shape.tenants > 2 {
+            let deliveries = self.site.tenants.further_deliveries();
+            println!("{FIRED}FurtherTenantDeliveries {deliveries}");
+        }
         if let Some(polls) = &self.site.router_polls {
             println!("{FIRED}CancelledReceivesChecked {}", polls.checked());
         }

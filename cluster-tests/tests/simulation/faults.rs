@@ -170,10 +170,10 @@ pub struct FaultPlan<'a> {
 pub struct Victims<'a> {
     /// The nodes that bootstrap the cluster, which may have any fault.
     pub founders: &'a [&'static str],
-    /// The nodes that may join later. They have no faults of their own.
+    /// The nodes that may join later. They share only the faults of their zone and of all machines.
     pub spares: &'a [&'static str],
     pub routers: &'a [&'static str],
-    /// The founders of each zone.
+    /// The founders and spares of each zone.
     pub zones: &'a [Vec<&'static str>],
 }
 

@@ -27,7 +27,7 @@ use turmoil::net::TcpListener;
 
 use super::ports::{ClientListener, MachineClocks, NodeClock, SimulatedNet};
 use super::site::{Site, host};
-use super::{admin_port, idle_polls, rare_paths, spread_changes};
+use super::{admin_port, rare_paths, spread_changes};
 
 /// Between two looks whether a node is to leave.
 const LOOK: Duration = Duration::from_millis(500);
@@ -138,7 +138,7 @@ impl Machine {
         self.restore_flush_time();
     }
 
-    /// Ends a fault that has slowed the flushes.
+    /// Gives the disk the usual flush time, which a new disk or a fault has changed.
     pub fn restore_flush_time(&self) {
         if let Some(time) = self.usual_flush_time.get() {
             self.disk().set_flush_time(*time);
@@ -222,12 +222,12 @@ impl Machine {
     /// Gives the next process another disk; the process that runs is to be killed.
     pub fn replace_disk(&self, disk: SimDisk) {
         *lock(&self.disk) = Arc::new(disk);
+        self.restore_flush_time();
     }
 
     /// The process has ended in a crash; the next one finds what the crash left on the disk.
     pub fn died(&self, crash: CrashKind) {
-        let mut disk = lock(&self.disk);
-        *disk = Arc::new(disk.crash(crash));
+        self.replace_disk(self.disk().crash(crash));
         self.stop.send_replace(false);
         self.running.send_replace(None);
         *lock(&self.supervisor) = Supervisor::default();
@@ -294,7 +294,7 @@ impl Machine {
         () = self.dismiss(&node) => {}
         () = self.finalize(&node) => {}
         () = self.site.tenants.run(&node, self.site.shape.tenants) => {}
-        () = Box::pin(idle_polls::run(&node, &self.site.tenants, self.site.shape.idle_polls)) => {}
+        () = Box::pin(self.site.idle_polls.run(&node, &self.site.tenants, self.site.shape.idle_polls)) => {}
         () = Box::pin(spread_changes::run(&node, &self.site.spread_changes, &self.site.tenants)) => {}
         () = Box::pin(self.site.backlog.run(&node)) => {}
         () = self.site.operator.serve(&gateway) => {}
@@ -409,7 +409,6 @@ impl Platform for Machine {
     }
 
     fn open_disk(&self, _: &Config) -> io::Result<(Arc<dyn Disk>, Work)> {
-        self.restore_flush_time();
         let disk = self.disk();
         rare_paths::register_disk(&disk);
         Ok((disk, Work::Task))

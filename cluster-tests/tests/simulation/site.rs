@@ -15,6 +15,7 @@ use turmoil::Sim;
 use super::access_keys;
 use super::backlog::Backlog;
 use super::endpoints::{DESCRIPTORS, Endpoints};
+use super::idle_polls::IdlePolls;
 use super::issuer::Issuer;
 use super::links::Links;
 use super::operator::Operator;
@@ -73,6 +74,7 @@ pub struct Site {
     pub issuer: Arc<Issuer>,
     pub tenants: Tenants,
     pub backlog: Backlog,
+    pub idle_polls: IdlePolls,
     /// Set if a tenant cancels receives on the first router.
     pub router_polls: Option<RouterPolls>,
     pub operator: Operator,
@@ -144,6 +146,7 @@ impl Site {
             issuer: Arc::default(),
             tenants: Tenants::default(),
             backlog: Backlog::default(),
+            idle_polls: IdlePolls::default(),
             router_polls: None,
             operator: Operator::new(),
             spread_changes: SpreadChanges::default(),
@@ -175,10 +178,10 @@ impl Site {
         &HOSTS[..(self.topology.spare() + self.shape.routers) as usize]
     }
 
-    /// The hosts of the founders in each zone.
-    pub fn founders_by_zone(&self) -> Vec<Vec<&'static str>> {
+    /// The hosts of the founders and the spare in each zone.
+    pub fn nodes_by_zone(&self) -> Vec<Vec<&'static str>> {
         let mut zones = vec![Vec::new(); self.shape.zones as usize];
-        for number in 1..=self.topology.founders {
+        for number in 1..=self.topology.spare() {
             if let Some(zone) = self.shape.zone_of(number) {
                 zones[zone as usize].push(host(number));
             }

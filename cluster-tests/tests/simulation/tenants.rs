@@ -90,6 +90,13 @@ impl Tenants {
         is_busy.then(|| ledger.delivered.range(labels).count())
     }
 
+    /// How many messages the tenants after the first two have received.
+    pub fn further_deliveries(&self) -> usize {
+        let (first_tenant, _) = FURTHER_QUEUES[0];
+        let ledger = self.ledger();
+        ledger.delivered.range(first_tenant.to_owned()..).count()
+    }
+
     /// Checks that on each queue, through each of these machines, a probe has succeeded that began after `since`.
     pub fn progressed(&self, machines: &[u64], since: Duration) -> Result<(), String> {
         let ledger = self.ledger();
