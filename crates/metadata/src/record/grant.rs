@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use sha2::{Digest, Sha256};
 
 use crate::catalogue::record::{RecordKey, plain_record};
-use crate::codec::Writer;
+use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields, variants, versioned};
 use crate::record::iam_role::IamRoleKey;
 use crate::record::tenant_id::TenantId;
@@ -55,8 +55,10 @@ pub enum Standing {
 }
 
 /// A version vector: for each cluster, its latest change of a grant.
+///
+/// The entries are sorted by cluster. Most versions have one or two, for which a map would allocate room for eleven.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct GrantVersion(BTreeMap<u128, u64>);
+pub struct GrantVersion(Vec<(u128, u64)>);
 
 impl GrantRecord {
     /// The record of a role's deletion that has visited no policy yet; see `state/role_deletions.rs`.
@@ -107,7 +109,7 @@ impl GrantRecord {
     }
 
     pub(crate) fn is_role_deletion(&self) -> bool {
-        self.version.0.contains_key(&ROLE_DELETION)
+        self.version.count(ROLE_DELETION).is_some()
     }
 }
 
@@ -159,12 +161,11 @@ impl GrantKey {
 impl GrantVersion {
     /// For changes without a record: revisions of their clusters at or after them.
     pub fn of_revisions(revisions: impl IntoIterator<Item = (u128, u64)>) -> Self {
-        Self(
-            revisions
-                .into_iter()
-                .map(|(cluster, revision)| (cluster, revision & !RECORDED))
-                .collect(),
-        )
+        let mut version = Self::default();
+        for (cluster, revision) in revisions {
+            *version.count_mut(cluster) = revision & !RECORDED;
+        }
+        version
     }
 
     /// One change at a time of day, in ms.
@@ -174,7 +175,7 @@ impl GrantVersion {
 
     /// Adds a change. It counts as later than the cluster's others, whatever the clock shows.
     pub fn advance(&mut self, cluster: u128, now_ms: u64) {
-        let count = self.0.entry(cluster).or_default();
+        let count = self.count_mut(cluster);
         *count = count.saturating_add(1).max(RECORDED | now_ms);
     }
 
@@ -182,7 +183,7 @@ impl GrantVersion {
     #[must_use]
     pub fn merged(mut self, other: &Self) -> Self {
         for (cluster, count) in &other.0 {
-            let own = self.0.entry(*cluster).or_default();
+            let own = self.count_mut(*cluster);
             *own = (*own).max(*count);
         }
         self
@@ -193,17 +194,17 @@ impl GrantVersion {
         other
             .0
             .iter()
-            .all(|(cluster, count)| self.0.get(cluster) >= Some(count))
+            .all(|(cluster, count)| self.count(*cluster) >= Some(*count))
     }
 
     /// Whether its record is of former tags, or is kept under a name. Temporary queues leave many such records, so
     /// these have their own limit.
     pub fn is_secondary(&self) -> bool {
-        self.0.contains_key(&SECONDARY)
+        self.count(SECONDARY).is_some()
     }
 
     pub(crate) fn mark_secondary(&mut self) {
-        self.0.insert(SECONDARY, 0);
+        *self.count_mut(SECONDARY) = 0;
     }
 
     /// Whether any of its changes was recorded.
@@ -213,7 +214,27 @@ impl GrantVersion {
 
     /// The time of day of its latest recorded change, in ms.
     pub fn changed_at_ms(&self) -> Option<u64> {
-        self.0.values().max()?.checked_sub(RECORDED)
+        let counts = self.0.iter().map(|(_, count)| count);
+        counts.max()?.checked_sub(RECORDED)
+    }
+
+    fn count(&self, cluster: u128) -> Option<u64> {
+        let position = self.position(cluster).ok()?;
+        Some(self.0[position].1)
+    }
+
+    /// The count of a cluster, which starts at 0.
+    fn count_mut(&mut self, cluster: u128) -> &mut u64 {
+        let position = self.position(cluster).unwrap_or_else(|position| {
+            self.0.reserve_exact(1);
+            self.0.insert(position, (cluster, 0));
+            position
+        });
+        &mut self.0[position].1
+    }
+
+    fn position(&self, cluster: u128) -> Result<usize, usize> {
+        self.0.binary_search_by_key(&cluster, |(known, _)| *known)
     }
 }
 
@@ -252,6 +273,24 @@ impl RecordKey for GrantKey {
     }
 }
 
+/// Stored as a map.
+impl Coded for GrantVersion {
+    fn write(&self, writer: &mut Writer) {
+        writer.count(self.0.len());
+        for (cluster, count) in &self.0 {
+            cluster.write(writer);
+            count.write(writer);
+        }
+    }
+
+    fn read(reader: &mut Reader<'_>) -> Result<Self, DecodeError> {
+        let map = BTreeMap::read(reader)?;
+        let mut entries = Vec::with_capacity(map.len());
+        entries.extend(map);
+        Ok(Self(entries))
+    }
+}
+
 variants!(Standing, "standing of a grant", {
     1 => Held,
     2 => Orphaned(terms),
@@ -259,7 +298,6 @@ variants!(Standing, "standing of a grant", {
 });
 
 fields! { GrantKey { owner, digest } }
-fields! { GrantVersion { 0 } }
 fields! { GrantRecord { key, version, base, standing, revision } }
 versioned!(GrantRecord, 1);
 plain_record!(GrantRecord, key: GrantKey);
