@@ -44,10 +44,7 @@ impl Copy {
             voters.len() == 2 && own.voters.iter().all(|set| set.contains(&own.replica));
         let is_running_voter =
             |other: &Survivor| voters.contains(&other.replica) && !other.has_failed;
-        // An uncommitted change of the voters keeps one of the sets.
-        let has_moved_on = |other: &Survivor| {
-            other.last > own.last && !other.voters.iter().any(|set| own.voters.contains(set))
-        };
+        let has_moved_on = |other: &Survivor| other.has_moved_on_from(own.last, &own.voters);
         let mut others = copies
             .iter()
             .map(|copy| &copy.replica)

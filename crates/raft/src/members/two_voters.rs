@@ -71,12 +71,16 @@ impl Blocked {
     fn is_alone(&self, nodes: &[u64], survivors: &[Survivor]) -> bool {
         let Self { core, view, other } = self;
         let last = core.log.state().last.map(|id| (id.leader.term, id.index));
-        let has_moved_on = |it: &Survivor| it.last > last && it.voters != view.sets;
-        let mut replicas = survivors
-            .iter()
-            .filter(|replica| replica.group == core.id && !replica.has_failed);
+        let forbids = |replica: &Survivor| {
+            if replica.has_failed {
+                // It never runs again, but it may have committed entries that a forced recovery can still save.
+                return replica.has_moved_on_from(last, &view.sets);
+            }
+            replica.replica == *other || (replica.last > last && replica.voters != view.sets)
+        };
+        let mut replicas = survivors.iter().filter(|replica| replica.group == core.id);
         view.nodes.get(other).is_some_and(|it| nodes.contains(it))
-            && !replicas.any(|it| it.replica == *other || has_moved_on(it))
+            && !replicas.any(forbids)
             && core.view().log_id == view.log_id
             && core.participation.campaigns()
             && !core.log.is_lost()

@@ -59,6 +59,14 @@ pub struct Survivor {
     pub known_term: u64,
 }
 
+impl Survivor {
+    /// Whether this replica shows that its group has continued without another replica, whose log ends at `last` and
+    /// which knows `voters`. An uncommitted change of the voters shows nothing, because such a change keeps one of the sets.
+    pub fn has_moved_on_from(&self, last: Option<(u64, u64)>, voters: &[BTreeSet<u64>]) -> bool {
+        self.last > last && !self.voters.iter().any(|set| voters.contains(set))
+    }
+}
+
 impl GroupCore {
     /// Makes this replica the only voter of its group, with its own log and without an operator.
     pub async fn continue_alone(&self, above_term: u64) -> io::Result<()> {
@@ -115,9 +123,16 @@ async fn within_fetch_limit<T>(fetch: BoxFuture<'_, io::Result<T>>) -> io::Resul
 /// replica that a recovery chooses, and acknowledge writes that the recovery discards.
 pub fn hold(directory: &Directory, remembered: &RememberedReplicas, groups: &[u64]) {
     for core in groups.iter().filter_map(|group| directory.group(*group)) {
+        let was_held = core.participation.is_held();
         core.participation.hold();
         // It may have caught up far enough to look intact.
         if core.participation.status() == CopyStatus::Old {
+            if !was_held {
+                tracing::warn!(
+                    group = core.id,
+                    "a forced recovery holds this stale replica; if the recovery does not finish, run `hikyaku cluster recover` again"
+                );
+            }
             remembered.set_mark(Mark::Stale, (core.id, core.replica), true);
         }
     }

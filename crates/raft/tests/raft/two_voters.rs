@@ -91,3 +91,25 @@ async fn an_image_does_not_continue_a_group_that_has_moved_away() {
     assert!(!first.groups[0].leadership().serving);
     assert_eq!(total(&members[1]), 7);
 }
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_image_does_not_continue_a_group_that_has_moved_to_a_replica_that_then_failed() {
+    let (setup, disks) = (Setup::default(), disks());
+    let mut members = one_voter(&setup, &disks).await;
+    assert!(set_voters(&members[0], [(1, 1), (2, 2)]).await);
+    sleep(LONG).await;
+    let image = Arc::new(disks[0].image());
+    assert!(set_voters(&members[0], [(1, 1), (3, 3)]).await);
+    assert!(set_voters(&members[0], [(3, 3)]).await);
+    cut(&setup, 1, members.remove(0), &disks[0]);
+    members[0].node.drop_group(1, 2).await.expect("dropped");
+    sleep(LONG).await;
+    assert_eq!(add(&members[1].groups[0], 1).await.expect("applied"), 8);
+    members[1].log.group(GroupId(1)).give_up("corrupted");
+    members[1].node.close_group(1).await;
+
+    let first = setup.start(1, &image).await;
+    sleep(LONG).await;
+
+    assert!(!first.groups[0].leadership().serving);
+}
