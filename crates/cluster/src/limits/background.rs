@@ -66,7 +66,7 @@ pub const DELAY_LIFETIME: Duration = Duration::from_millis(600);
 pub struct Background {
     queue: Arc<FairQueue>,
     state: Mutex<State>,
-    /// Notified whenever a decision depends on the active tenants, or a delay is to be reported.
+    /// Notified whenever a decision depends on the active or delayed tenants, or a delay is to be reported.
     pub needs_activity: Notify,
 }
 

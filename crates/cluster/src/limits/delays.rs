@@ -139,7 +139,11 @@ impl Delays {
             if finding.is_steady {
                 requests.note_steady(tenant);
             }
-            requests.adapt_window(tenant, write, now);
+            let is_full = requests.adapt_window(tenant, write, now);
+            if is_full {
+                // The regular reports of tenants without limits are too far apart to show that a delay lasts.
+                self.background.needs_activity.notify_one();
+            }
         }
         if finding.is_steady {
             self.background.note_steady(tenant, now);

@@ -165,11 +165,11 @@ impl FairQueue {
         self.state().scheduler.enlarge_waiting_jobs(tenant, parts);
     }
 
-    /// Adapts the window to the latency of a write.
-    pub(super) fn adapt_window(&self, tenant: TenantId, mut write: Write, now: Instant) {
+    /// Adapts the window to the latency of a write. Returns whether requests were waiting for slots.
+    pub(super) fn adapt_window(&self, tenant: TenantId, mut write: Write, now: Instant) -> bool {
         let mut state = self.state();
         if !state.activity.is_contended(now) {
-            return;
+            return false;
         }
         if state.is_wide(tenant, now) {
             write.slots /= f64::from(WIDE_FACTOR);
@@ -181,6 +181,7 @@ impl FairQueue {
         let is_full = state.scheduler.lacks_slots();
         state.window.adapt(write, Usage { slots, is_full });
         state.resize();
+        is_full
     }
 
     /// `None` while only one tenant is active.

@@ -1,5 +1,6 @@
 //! A steady tenant is protected from a flood, and slower disks do not count as a flood.
 
+use std::pin::pin;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -24,7 +25,11 @@ const LINK_LATENCY: Duration = Duration::from_millis(1);
 const LINK_BYTES_PER_SECOND: u64 = 1_400_000;
 const FLOOD_BYTES: u64 = 600;
 const FLOOD_CLIENTS: u32 = 300;
-const FLOOD_ROUNDS: u32 = 28;
+const FLOOD_ROUNDS: u32 = 48;
+
+/// A router whose first writes belong to a flood overestimates the latency of an idle cluster. Reports of the steady
+/// tenant's delays then lower the router's target in three steps, one per second, beginning after up to 2 s.
+const ADAPTATION: Duration = Duration::from_secs(5);
 
 /// The pause after each send of the steady tenant.
 const STEADY_PAUSE: Duration = Duration::from_millis(40);
@@ -85,13 +90,16 @@ async fn flood_the_router(fixture: &Fixture) {
             noisy.expect_room(Target::Queue(QUEUE), FLOOD_BYTES).await;
         }
     }));
+    let mut flood = pin!(flood);
+    let adaptation = timeout(ADAPTATION, flood.as_mut());
+    let adapting = median_latency_during(&steady, &queue, adaptation).await;
     let flooded = median_latency_during(&steady, &queue, flood).await;
     let flood_latency = began.elapsed() / FLOOD_ROUNDS;
 
     // Without protection, both tenants wait in the same queue.
-    println!("steady: {usual:?}, then {flooded:?}; flood: {flood_latency:?}");
+    println!("steady: {usual:?}, then {adapting:?}, then {flooded:?}; flood: {flood_latency:?}");
     assert!(
-        flooded < usual + flood_latency / 3,
+        flooded < usual + flood_latency / 5,
         "a steady tenant waits behind a flood"
     );
     set_bandwidth(fixture, None);

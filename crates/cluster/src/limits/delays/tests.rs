@@ -1,4 +1,8 @@
+use futures_util::FutureExt;
+
 use super::*;
+use crate::limits::fair_queue::Turn;
+use crate::limits::scheduler::Work;
 
 fn commit(partition: u32, latency_ms: u64) -> Commit {
     Commit {
@@ -127,4 +131,30 @@ async fn a_latency_that_outlasts_its_reports_is_no_longer_reported() {
     let delayed = delayed_seconds(&latencies_ms).await;
     assert!(delayed[4], "{delayed:?}");
     assert!(!delayed[14..].contains(&true), "{delayed:?}");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_full_window_asks_for_the_delays_of_other_processes() {
+    let background = Arc::new(Background::default());
+    let owner_of = |_| Some(TenantId::DEFAULT);
+    let delays = Delays::new(Arc::clone(&background), owner_of, |_| None);
+    let requests = Arc::new(FairQueue::default());
+    delays.report_to(Arc::clone(&requests));
+    requests.note_steady(TenantId::SYSTEM);
+    let has_asked = || {
+        let notified = background.needs_activity.notified();
+        notified.now_or_never().is_some()
+    };
+    let large = Work::Other { bytes: 1 << 20 };
+    let turns = [Turn::default(), Turn::default()];
+    let take = |position: usize| turns[position].take(&requests, TenantId::DEFAULT, || 1, large);
+
+    take(0).await.expect("the window is empty");
+    delays.observe(commit(0, 10), Instant::now());
+    assert!(!has_asked());
+
+    let mut waiting = Box::pin(take(1));
+    assert!(waiting.as_mut().now_or_never().is_none());
+    delays.observe(commit(0, 10), Instant::now());
+    assert!(has_asked());
 }

@@ -80,7 +80,7 @@ impl DemandReports {
         }
     }
 
-    /// Sends empty reports while background work needs to know the active tenants: the node may have no clients.
+    /// Sends empty reports while background work or a full window needs to know the active and delayed tenants.
     pub async fn poll_activity(self: Arc<Self>) {
         loop {
             self.view.background.needs_activity.notified().await;
