@@ -118,6 +118,7 @@ features! {
     26 ConvertedIds: "A change of `DeduplicationScope` also keeps the deduplication ids from before level 25.",
     27 LengthLimits: "A queue can limit the number and the size of the messages that it holds.",
     27 WithheldPublishes: "A subscription gets the messages that were published during its replay, even if the replay is removed or replaced.",
+    28 ReturningReplicas: "A forced recovery can list a replica from the bootstrap again, after the metadata has given up that replica.",
 }
 
 impl FormatLevel {
@@ -163,6 +164,7 @@ impl FormatLevel {
             25 => Some("0.29.0"),
             26 => Some("0.30.0"),
             27 => Some("0.31.0"),
+            28 => Some("0.32.0"),
             _ => None,
         }
     }

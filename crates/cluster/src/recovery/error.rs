@@ -45,7 +45,7 @@ pub enum RecoveryError {
         "no node can host a replica of {0}; end the drain of a remaining node with `hikyaku node uncordon`, and run the command again"
     )]
     NoPlace(GroupKey),
-    /// The metadata has given up the replica, and cannot add it again because it has the id of a node.
+    /// The metadata has given up the replica, and its format level cannot add a replica with the id of a node.
     #[error(
         "{0} runs on one replica that the metadata does not list as intact, so it cannot be replicated; back up the cluster and rebuild it"
     )]

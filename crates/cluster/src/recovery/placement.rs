@@ -31,7 +31,9 @@ impl ClusterView {
         let group = group_with_number(request.group);
         let kept = (ReplicaId(request.replica), request.node);
         let commands = self.control.with_metadata(|metadata| {
-            plan_replacement(metadata.cluster()?, group, metadata.replicas(group)?, kept).ok()
+            let cluster = metadata.cluster()?;
+            let replicas = metadata.replicas(group)?;
+            plan_replacement(cluster, metadata.formats(), group, replicas, kept).ok()
         });
         if let Some(commands) = commands.flatten() {
             // The caller tries again while the metadata does not list the replica.
@@ -99,7 +101,8 @@ impl Node {
             return self.step(group, damaged).await;
         }
         let cluster = self.catalogue().cluster().ok_or(RecoveryError::Unfounded)?;
-        match plan_replacement(&cluster, group, replicas, kept) {
+        let level = self.catalogue().formats();
+        match plan_replacement(&cluster, level, group, replicas, kept) {
             Ok(_) => self.request_replacement(group, kept).await,
             Err(StartMoveError::ReplicaKnown(_)) => Err(RecoveryError::Unreplicable(group)),
             Err(StartMoveError::NodeNotActive { .. }) => Err(RecoveryError::NoPlace(group)),

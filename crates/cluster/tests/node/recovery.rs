@@ -9,10 +9,10 @@ use std::time::Duration;
 
 use hikyaku_cluster::{Node, RecoveredGroup, RecoveryError, RecoveryOrder};
 use hikyaku_metadata::{Command, GroupKey, NodeState, ReplicaDamaged, ReplicaId, Role};
-use hikyaku_queue::PartitionId;
+use hikyaku_queue::{FormatLevel, PartitionId};
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{NodeBuilder, Wires};
-use hikyaku_test_support::wait::{Wait, retry};
+use hikyaku_test_support::wait::{Wait, retry, until};
 
 use super::membership::{
     join, wait_for_record, wait_until_on, wait_until_replicated, wait_until_spread,
@@ -321,11 +321,32 @@ async fn a_survivor_that_the_metadata_has_given_up_is_replicated_again() {
     }
 }
 
-/// The first replicas have the ids of their nodes, and the metadata never adds such an id.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_survivor_from_the_bootstrap_that_the_metadata_has_given_up_is_replicated_again() {
+    let wires = Wires::default();
+    let nodes = cluster(&wires, &disks()).await;
+    let queues = two_queues(&nodes[0]).await;
+    let left = leave_damaged_replicas(&wires, nodes).await;
+
+    left.recover(&order(&[2, 3])).await.expect("recovered");
+
+    let new = join(&wires, 4, &Arc::new(SimDisk::new(4))).await;
+    wait_until_on(&left, [1, 4]).await;
+    for queue in queues {
+        assert_eq!(drain(&new, &queue).await, [1]);
+    }
+}
+
+/// The first replicas have the ids of their nodes. Below format level 28, the metadata never adds such an id.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn every_partition_that_cannot_be_replicated_is_named_and_serves() {
     let wires = Wires::default();
-    let nodes = cluster(&wires, &disks()).await;
+    let at_level_27 = |mut builder: NodeBuilder| {
+        builder.settings.bootstrap_level = FormatLevel(27);
+        builder
+    };
+    let nodes = start_founders(&wires, &disks(), at_level_27).await;
+    until("ready", || nodes.iter().all(|node| node.is_ready())).await;
     let queues = two_queues(&nodes[0]).await;
     let left = leave_damaged_replicas(&wires, nodes).await;
 

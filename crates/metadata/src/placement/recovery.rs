@@ -1,12 +1,14 @@
 //! Fits the metadata to a group that goes on from one replica, after an operator gave up the others.
 
+use hikyaku_queue::FormatLevel;
+
 use crate::command::Command;
 use crate::command::cluster::set_node_state::SetNodeState;
 use crate::command::replica::abandon_move::AbandonMove;
 use crate::command::replica::replica_damaged::ReplicaDamaged;
 use crate::command::replica::replica_promoted::ReplicaPromoted;
 use crate::command::replica::replica_removed::ReplicaRemoved;
-use crate::command::replica::start_move::{StartMove, StartMoveError};
+use crate::command::replica::start_move::{StartMove, StartMoveError, reserves_node_ids};
 use crate::record::cluster::ClusterRecord;
 use crate::record::node::NodeState;
 use crate::record::replicas::{GroupKey, Member, ReplicaId, Replicas, Role};
@@ -90,11 +92,12 @@ pub fn next_recovery_step(
 /// Why the metadata would not add `kept`.
 pub fn plan_replacement(
     cluster: &ClusterRecord,
+    level: FormatLevel,
     group: GroupKey,
     replicas: &Replicas,
     (kept, node): (ReplicaId, u64),
 ) -> Result<Vec<Command>, StartMoveError> {
-    if cluster.node(kept.0).is_some() {
+    if cluster.node(kept.0).is_some() && reserves_node_ids(level) {
         return Err(StartMoveError::ReplicaKnown(kept));
     }
     let host = cluster.node(node).ok_or(StartMoveError::NoSuchNode(node))?;

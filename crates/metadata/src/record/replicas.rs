@@ -17,8 +17,8 @@
 //! confirmed, or cannot read them. It no longer counts, is taken out of the group without waiting
 //! for a successor, and is then replaced like any missing replica.
 //!
-//! A replica id names one placement of a group on a node. It is drawn at random and never used
-//! again. The first replicas of a cluster have the ids of their nodes.
+//! A replica id names one placement of a group on a node. It is drawn at random and never given to
+//! another replica. The first replicas of a cluster have the ids of their nodes.
 //!
 //! Invariants: besides damaged replicas a group has at most one joining and one leaving replica, or
 //! one abandoned one; it never has two replicas on one node, and always one that votes; the version

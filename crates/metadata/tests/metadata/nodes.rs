@@ -396,7 +396,25 @@ fn a_voter_that_cannot_be_spared_any_more_stays() {
 }
 
 #[test]
-fn a_founding_replica_never_comes_back_under_its_id() {
+fn a_founding_replica_comes_back_under_its_id_from_format_level_28() {
+    for (level, expected) in [
+        (27, Err(StartMoveError::ReplicaKnown(ReplicaId(11)))),
+        (28, Ok(4)),
+    ] {
+        let mut cluster = Cluster::founded();
+        let raise = RaiseFormats {
+            formats: FormatLevel(level),
+            known_by: cluster.metadata.members().collect(),
+        };
+        cluster.ask(1, Command::RaiseFormats(raise));
+        assert_eq!(start(&mut cluster, 1, None, Some(11)), Ok(2));
+        assert_eq!(step(&mut cluster, removed(11, 2)), Ok(3));
+        assert_eq!(start(&mut cluster, 3, Some((11, 11)), None), expected);
+    }
+}
+
+#[test]
+fn a_node_gets_a_replica_with_a_new_id_after_its_founding_replica() {
     let mut cluster = Cluster::founded();
     assert_eq!(start(&mut cluster, 1, None, Some(11)), Ok(2));
     assert_eq!(step(&mut cluster, removed(11, 2)), Ok(3));

@@ -73,7 +73,8 @@ fn damage_and_plan(cluster: &mut Cluster, node: u64) -> Vec<Command> {
     }
     let record = cluster.metadata.cluster().unwrap();
     let replicas = cluster.metadata.replicas(group).unwrap();
-    plan_replacement(record, group, replicas, (NEW, node)).unwrap()
+    let level = cluster.metadata.formats();
+    plan_replacement(record, level, group, replicas, (NEW, node)).unwrap()
 }
 
 #[test]
@@ -269,7 +270,8 @@ proptest! {
             cluster.ask(1, Command::ReplicaRemoved(ReplicaRemoved { group, replica, version }));
         }
         let replicas = cluster.metadata.replicas(group).unwrap().clone();
-        let Ok(commands) = plan_replacement(&record, group, &replicas, (NEW, node)) else {
+        let level = cluster.metadata.formats();
+        let Ok(commands) = plan_replacement(&record, level, group, &replicas, (NEW, node)) else {
             assert!(!record.node(node).unwrap().keeps_replicas());
             return Ok(());
         };

@@ -1,5 +1,7 @@
 //! StartMove: a group gets a replica, loses one, or both.
 
+use hikyaku_queue::{Feature, FormatLevel};
+
 use crate::coded::{fields, variants};
 use crate::record::node::NodeState;
 use crate::record::replicas::{GroupKey, Member, ReplicaId, Replicas, Role};
@@ -102,15 +104,20 @@ impl StartMove {
 
 fields! { StartMove { group, version, add, remove } }
 
+/// Whether no replica with the id of a node can be added. The replicas of the bootstrap have the ids of their nodes,
+/// and only a forced recovery adds such a replica again.
+pub(crate) fn reserves_node_ids(level: FormatLevel) -> bool {
+    !level.supports(Feature::ReturningReplicas)
+}
+
 fn check_add(
     state: &ClusterState,
     replicas: &Replicas,
     replica: ReplicaId,
     node: u64,
 ) -> Result<(), StartMoveError> {
-    // A node's id was the id of its first replicas, and ids are never used again.
-    let known = replicas.members.contains_key(&replica) || state.node(replica.0).is_some();
-    if known {
+    let is_reserved = state.node(replica.0).is_some() && reserves_node_ids(state.formats());
+    if is_reserved || replicas.members.contains_key(&replica) {
         return Err(StartMoveError::ReplicaKnown(replica));
     }
     let record = state.node(node).ok_or(StartMoveError::NoSuchNode(node))?;
