@@ -5,7 +5,9 @@
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use hikyaku_metadata::{BootstrapEncrypted, Command, FormatLevel, NodeRecord, RaiseFormats};
+use hikyaku_metadata::{
+    BootstrapEncrypted, Command, FormatLevel, Member, NodeRecord, NodeState, RaiseFormats,
+};
 use hikyaku_proto::node as wire;
 use tokio::time::Instant;
 
@@ -90,6 +92,8 @@ async fn raise_with(
         .buffered(CONCURRENT_QUERIES)
         .collect()
         .await;
+    let known_by = members.iter().map(|member| member.node).collect();
+    members.retain(|member| member.supported.is_some() || !is_given_up(view, member.node));
     let common = members.iter().map(|it| it.supported).min().flatten();
     if let Some(newer) = common.filter(|common| *common > FormatLevel::LATEST) {
         return Err(FinalizeError::OutdatedRouter(newer));
@@ -98,7 +102,7 @@ async fn raise_with(
     if common >= Some(target) && !dry_run {
         let command = command(RaiseFormats {
             formats: target,
-            known_by: members.iter().map(|member| member.node).collect(),
+            known_by,
         });
         view.control.execute(command).await?;
         confirm(view, target).await?;
@@ -113,6 +117,16 @@ async fn raise_with(
         level,
         blockers: members,
     })
+}
+
+/// Whether a node is being decommissioned and has no intact replica. Such a node never applies another entry, and a
+/// forced recovery may need a higher level to remove the node's last replica.
+fn is_given_up(view: &ClusterView, node: u64) -> bool {
+    let cluster = view.catalogue.cluster();
+    let state = cluster.and_then(|cluster| Some(cluster.node(node)?.state));
+    let mut replicas = view.catalogue.replicas_on(node).into_values();
+    state == Some(NodeState::Decommissioning)
+        && replicas.all(|(_, role)| Member { node, role }.is_given_up())
 }
 
 pub(super) async fn query(view: &ClusterView, member: NodeRecord) -> MemberSupport {

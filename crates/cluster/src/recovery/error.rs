@@ -47,7 +47,7 @@ pub enum RecoveryError {
     NoPlace(GroupKey),
     /// The metadata has given up the replica, and its format level cannot add a replica with the id of a node.
     #[error(
-        "{0} runs on one replica that the metadata does not list as intact, so it cannot be replicated; back up the cluster and rebuild it"
+        "{0} runs on one replica that the metadata does not list as intact, so it cannot be replicated yet; run `hikyaku cluster finalize`, and then this command again"
     )]
     Unreplicable(GroupKey),
     /// A replica could not be made the only voter of its group.

@@ -339,7 +339,7 @@ async fn a_survivor_from_the_bootstrap_that_the_metadata_has_given_up_is_replica
 
 /// The first replicas have the ids of their nodes. Below format level 28, the metadata never adds such an id.
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn every_partition_that_cannot_be_replicated_is_named_and_serves() {
+async fn every_partition_that_cannot_be_replicated_is_named_and_serves_until_a_finalization() {
     let wires = Wires::default();
     let at_level_27 = |mut builder: NodeBuilder| {
         builder.settings.bootstrap_level = FormatLevel(27);
@@ -357,9 +357,14 @@ async fn every_partition_that_cannot_be_replicated_is_named_and_serves() {
             assert!(error.contains(part), "{error}");
         }
     }
-    for queue in queues {
-        assert_eq!(drain(&left, &queue).await, [1]);
-    }
+    assert_eq!(drain(&left, &queues[0]).await, [1]);
+
+    let finalized = left.finalize(false).await.expect("has a leader");
+    assert_eq!(finalized.blockers, []);
+    left.recover(&order(&[2, 3])).await.expect("recovered");
+    let new = join(&wires, 4, &Arc::new(SimDisk::new(4))).await;
+    wait_until_on(&left, [1, 4]).await;
+    assert_eq!(drain(&new, &queues[1]).await, [1]);
 }
 
 /// Nodes 1 and 2 are stale and wait for node 3. The recovery begins as node 3 returns.
