@@ -214,6 +214,12 @@ impl Reconciler {
         // A node that the metadata lost announces itself again.
         let has_joined = self.read(|it| it.cluster().is_some_and(|it| it.node(node).is_some()));
         (has_joined && self.placement_version(partition) == version).then_some(())?;
+        // The metadata cannot have lost a replica from the bootstrap. It has removed the replica, whose node would now
+        // open it empty under the id of a voter.
+        let is_from_bootstrap = self.read(|metadata| metadata.node(replica.0).is_some());
+        if is_from_bootstrap {
+            return None;
+        }
         loop {
             let replicas = placement()?;
             let role = replicas.members.get(&replica).map(|it| it.role);
