@@ -17,6 +17,7 @@ mod members;
 mod rules;
 
 use std::io;
+use std::mem::replace;
 use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
@@ -105,6 +106,8 @@ pub struct Founding {
     process: u64,
     /// The running node, which knows the members. Weak, because the node's server holds this.
     node: OnceLock<Weak<Node>>,
+    /// A bootstrap request is repeated twice per second, so only a new reason to reject it is logged.
+    logged_refusal: Mutex<String>,
 }
 
 impl Founding {
@@ -122,6 +125,7 @@ impl Founding {
             entropy,
             process,
             node: OnceLock::new(),
+            logged_refusal: Mutex::default(),
         })
     }
 
@@ -317,7 +321,9 @@ impl FoundingCalls for Founding {
             Ok(node) => Answer::Node(node),
             Err(reason) => {
                 let founder = format_args!("{:016x}", request.founder);
-                tracing::warn!(founder, reason, "rejected a bootstrap request");
+                if replace(&mut *self.logged_refusal.lock(), reason.clone()) != reason {
+                    tracing::warn!(founder, reason, "rejected a bootstrap request");
+                }
                 Answer::Refused(wire::Refused { reason })
             }
         };
