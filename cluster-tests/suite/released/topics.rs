@@ -44,8 +44,11 @@ pub async fn fill(server: &Server) -> anyhow::Result<()> {
 pub async fn check(server: &Server) -> anyhow::Result<()> {
     let topic = run(server, "topic show news --tenant acme").await?;
     let subscription = &topic["Subscriptions"][0];
+    // A storage limit may admit a message while the partitions elect their leaders.
+    let counts = ["Backlog", "Delivered"].map(|name| subscription[name].as_u64());
+    let kept: Option<u64> = counts.into_iter().sum();
     ensure!(
-        topic["Published"] == 4 && subscription["Filtered"] == 1 && subscription["Backlog"] == 3,
+        topic["Published"] == 4 && subscription["Filtered"] == 1 && kept == Some(3),
         "{topic}"
     );
     run(server, "tenant limits default --stored-bytes unlimited").await?;
