@@ -205,8 +205,13 @@ impl Reconciler {
             let takes = self.read(|it| Some(it.cluster()?.node(node)?.takes_replicas()));
             takes == Some(false)
         };
+        // The metadata cannot have lost a replica from the bootstrap. It has removed the replica, whose node would now
+        // open it empty under the id of a voter.
+        let is_from_bootstrap = |id: ReplicaId| self.read(|metadata| metadata.node(id.0).is_some());
         let mut voters = voters.iter().map(|it| (ReplicaId(it.replica), it.node));
-        let unknown = voters.find(|(id, node)| !members.contains_key(id) && !is_leaving(*node));
+        let unknown = voters.find(|(id, node)| {
+            !members.contains_key(id) && !is_leaving(*node) && !is_from_bootstrap(*id)
+        });
         let Some((replica, node)) = unknown else {
             return Some(());
         };
@@ -214,12 +219,6 @@ impl Reconciler {
         // A node that the metadata lost announces itself again.
         let has_joined = self.read(|it| it.cluster().is_some_and(|it| it.node(node).is_some()));
         (has_joined && self.placement_version(partition) == version).then_some(())?;
-        // The metadata cannot have lost a replica from the bootstrap. It has removed the replica, whose node would now
-        // open it empty under the id of a voter.
-        let is_from_bootstrap = self.read(|metadata| metadata.node(replica.0).is_some());
-        if is_from_bootstrap {
-            return None;
-        }
         loop {
             let replicas = placement()?;
             let role = replicas.members.get(&replica).map(|it| it.role);
