@@ -211,7 +211,6 @@ impl ReplicaBalancer {
             silent_ms: silent.collect(),
             reached_ms: reached.collect(),
             leaders: partitions.filter_map(lead).collect(),
-            caught_up: BTreeMap::new(),
             failed_to_lead: BTreeSet::new(),
             short_of_space: short_of_space.collect(),
         }
@@ -239,7 +238,7 @@ impl ReplicaBalancer {
                 self.execute(Command::StartMove(start)).await;
             }
             Step::Abandon { group, version } => {
-                tracing::warn!(%group, "abandoning a replica move because the target node is unreachable");
+                tracing::warn!(%group, "abandoning a replica move");
                 let abandon = AbandonMove { group, version };
                 self.execute(Command::AbandonMove(abandon)).await;
             }

@@ -364,23 +364,6 @@ fn a_leader_that_leaves_hands_over_first() {
 }
 
 #[test]
-fn leadership_goes_only_to_who_has_caught_up() {
-    let mut world = founded(&[(1, ""), (2, ""), (3, "")]);
-    for group in world.cluster.metadata.groups().keys() {
-        world.seen.caught_up.insert(*group, [1, 3].into());
-    }
-    let steps = world.plan();
-    assert!(
-        matches!(steps[..], [Step::TransferLeader { to_node: 3, .. }]),
-        "{steps:?}"
-    );
-    for nodes in world.seen.caught_up.values_mut() {
-        nodes.remove(&3);
-    }
-    assert_eq!(world.plan(), []);
-}
-
-#[test]
 fn a_node_without_space_gets_neither_leaders_nor_replicas_until_it_has_some() {
     let mut world = founded(&[(1, ""), (2, ""), (3, "")]);
     world.join(4, "");

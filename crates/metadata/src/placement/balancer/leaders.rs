@@ -111,7 +111,7 @@ impl<'a> View<'a> {
             .iter()
             .filter(|(group, replicas, _)| *group != GroupKey::Metadata && !replicas.is_moving());
         let transfers = settled.flat_map(|&(group, replicas, from)| {
-            let nodes = self.successors(group, replicas, from, true);
+            let nodes = self.successors(replicas, from, true);
             nodes.map(move |to| Transfer { group, from, to })
         });
         transfers
@@ -184,29 +184,26 @@ impl<'a> View<'a> {
         leader: u64,
         active: bool,
     ) -> Option<u64> {
-        let nodes = self.successors(group, replicas, leader, active);
+        let nodes = self.successors(replicas, leader, active);
         nodes.min_by_key(|&node| {
             let is_outside = !self.is_in_leader_zone(node);
             (is_outside, self.leads.load(group, node), node)
         })
     }
 
-    /// The nodes of the other voters that are alive and caught up. With `active` they must also be
+    /// The nodes of the other voters that are alive. With `active` they must also be
     /// active and have disk space.
     fn successors(
         &self,
-        group: GroupKey,
         replicas: &Replicas,
         leader: u64,
         active: bool,
     ) -> impl Iterator<Item = u64> {
-        let caught_up = self.seen.caught_up.get(&group);
         let voters = replicas.members.values().filter(move |member| {
             member.role == Role::Voter
                 && member.node != leader
                 && self.seen.is_alive(member.node, self.limits)
                 && (!active || self.is_open(member.node))
-                && caught_up.is_none_or(|nodes| nodes.contains(&member.node))
         });
         voters.map(|member| member.node)
     }

@@ -16,9 +16,6 @@ pub struct Observed {
     pub reached_ms: BTreeMap<u64, u64>,
     /// The nodes that lead groups, as far as is known.
     pub leaders: BTreeMap<GroupKey, u64>,
-    /// The nodes whose replicas have caught up, for groups where that is known. For others the
-    /// transfer of leadership checks it.
-    pub caught_up: BTreeMap<GroupKey, BTreeSet<u64>>,
     /// The nodes that have not taken over the last leadership transferred to them. Balancing gives them no more.
     pub failed_to_lead: BTreeSet<u64>,
     /// The nodes whose disks are short of space.
