@@ -1,6 +1,6 @@
 //! Reports what partitions and the catalogue copy really hold, for comparison with metadata that may be older.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hikyaku_metadata::GroupKey;
@@ -70,12 +70,11 @@ impl ClusterView {
         let GroupKey::Partition(partition) = group else {
             return false;
         };
-        let voters = self
-            .router
-            .partition(partition)
-            .map(|it| it.group().voters());
-        let Some(voters) = voters.filter(|voters| voters.contains_key(&replica)) else {
-            return false;
+        let voters = match self.router.partition(partition) {
+            Some(handle) if !handle.group().voters().contains_key(&replica) => return false,
+            Some(handle) => handle.group().voters(),
+            // A failed replica is closed, and may have been a voter.
+            None => BTreeMap::new(),
         };
         let placed = self.catalogue.replicas(group).into_iter();
         let placed = placed.flat_map(|it| it.members.into_values().map(|member| member.node));

@@ -151,7 +151,7 @@ impl LocalReplicas {
                 return false;
             }
             for group in unwanted(&open) {
-                done &= !self.view.may_still_vote(group, open[&group]).await
+                done &= self.is_obsolete(group, open[&group]).await
                     && self.drop_replica(group, open[&group]).await;
             }
         }
@@ -178,12 +178,26 @@ impl LocalReplicas {
                 }
             }
             tracing::info!(%group, %replica, "opening a replica");
-            if let Err(error) = self.open(group, replica.0).await {
-                tracing::error!(%group, %error, "failed to open a replica");
-                done = false;
+            match self.open(group, replica.0).await {
+                Ok(()) => self.view.empty_replicas.record_opened(group, replica),
+                Err(error) => {
+                    tracing::error!(%group, %error, "failed to open a replica");
+                    done = false;
+                }
             }
         }
         done
+    }
+
+    /// Whether a group has no use for a local replica that the metadata does not list.
+    async fn is_obsolete(&self, group: GroupKey, replica: u64) -> bool {
+        let placed = self.view.catalogue.replicas_on(self.settings.node);
+        // A group that starts empty has no leader to confirm the removal.
+        let starts_empty = placed
+            .get(&group)
+            .is_some_and(|(successor, _)| self.view.empty_replicas.contains(group, *successor));
+        (starts_empty && self.is_closed(group).await)
+            || !self.view.may_still_vote(group, replica).await
     }
 
     /// Opens the closed replicas that are not given up, or no longer. `false` when one has to be tried again.
@@ -214,7 +228,9 @@ impl LocalReplicas {
     async fn is_dispensable(&self, group: GroupKey) -> bool {
         let number = group_number(group);
         let placed = self.view.catalogue.replicas_on(self.settings.node);
-        if !matches!(placed.get(&group), Some((_, Role::Voter | Role::Leaving))) {
+        // Metadata that was rolled back may list a voter as joining.
+        let may_vote = |role: &Role| matches!(role, Role::Voter | Role::Leaving | Role::Joining);
+        if !placed.get(&group).is_some_and(|(_, role)| may_vote(role)) {
             return true;
         }
         let mut responses = FuturesUnordered::new();

@@ -22,6 +22,14 @@ impl EmptyReplicas {
         self.0.lock().insert(group, ReplicaId(request.replica));
     }
 
+    /// Ends the permission. A replica that has been open may have votes and entries to forget.
+    pub fn record_opened(&self, group: GroupKey, replica: ReplicaId) {
+        let mut replicas = self.0.lock();
+        if replicas.get(&group) == Some(&replica) {
+            replicas.remove(&group);
+        }
+    }
+
     pub fn contains(&self, group: GroupKey, replica: ReplicaId) -> bool {
         self.0.lock().get(&group) == Some(&replica)
     }

@@ -16,20 +16,22 @@ mod error;
 mod outlook;
 mod placement;
 pub mod report;
+mod survey;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::StreamExt;
-use hikyaku_metadata::{ClusterRecord, GroupKey, ReplicaId, Role};
+use hikyaku_metadata::{ClusterRecord, GroupKey, NodeRecord, ReplicaId};
 use hikyaku_proto::node::{ContinueAloneRequest, RecoveredLog};
 use tokio::time::Instant;
 
 use crate::node::Node;
-use crate::state_machines::{group_number, group_with_number};
+use crate::state_machines::group_number;
 pub use error::RecoveryError;
 use outlook::{Copy, Outlook, outlook};
 use report::Rollback;
+use survey::Survey;
 
 /// How long a node may take to say what it has.
 const ANSWER_LIMIT: Duration = Duration::from_secs(5);
@@ -69,7 +71,7 @@ pub struct RecoveredGroup {
 
 /// What is left of the groups, and which of them need a recovery.
 struct Plan {
-    copies: BTreeMap<GroupKey, Vec<Copy>>,
+    survey: Survey,
     /// The groups that cannot go on, the metadata first, each with its most complete copy.
     stuck: Vec<(GroupKey, Option<Copy>)>,
     /// The groups that have one voter already.
@@ -99,8 +101,8 @@ impl Node {
         let cluster = self.catalogue().cluster().ok_or(RecoveryError::Unfounded)?;
         self.check_lost(&cluster, &order.lost).await?;
         let Plan {
-            copies,
-            stuck,
+            survey,
+            mut stuck,
             alone,
         } = self.plan_and_hold(&cluster, order).await?;
         let recovered = stuck.iter().map(|(group, copy)| RecoveredGroup {
@@ -123,27 +125,26 @@ impl Node {
         // Nothing else can be changed before the metadata have a leader.
         if let Some((GroupKey::Metadata, Some(copy))) = stuck.first() {
             let log = self
-                .continue_alone(GroupKey::Metadata, copy, &copies)
+                .continue_alone(GroupKey::Metadata, copy, &survey)
                 .await?;
             recovered[0].record(log);
-            self.leave_metadata_to(copy, &copies[&GroupKey::Metadata]);
+            self.leave_metadata_to(copy, survey.copies(GroupKey::Metadata));
         } else if let Some((GroupKey::Metadata, copy)) = alone.first() {
-            self.leave_metadata_to(copy, &copies[&GroupKey::Metadata]);
+            self.leave_metadata_to(copy, survey.copies(GroupKey::Metadata));
         }
         self.wait_for_metadata().await?;
-        let (copies, lost) = (&copies, &order.lost);
-        // A failed replica without any state starts empty where it is, since there may be no other node.
-        let failed_copy = |group| {
-            copies
-                .get(&group)?
-                .iter()
-                .find(|copy| copy.replica.has_failed)
-        };
+        let survey = &survey;
+        let lost = &order.lost;
+        for (group, copy) in &mut stuck {
+            if copy.is_none() {
+                *copy = self.failed_copy(*group, survey).cloned();
+            }
+        }
         // The lost nodes are given up first. The groups get new replicas as soon as they have fewer than they should, and
         // those must not be placed on nodes that never come back.
         let mut places = Vec::new();
         for (group, copy) in &stuck {
-            places.push(match copy.as_ref().or_else(|| failed_copy(*group)) {
+            places.push(match copy {
                 Some(copy) => {
                     // Metadata that was rolled back may not list it, and its node may then drop it.
                     self.register(*group, copy.place()).await;
@@ -161,7 +162,7 @@ impl Node {
             given_up => given_up?,
         }
         for (group, copy) in alone {
-            if let Err(error) = self.finish(group, &copy, &copies[&group], lost).await {
+            if let Err(error) = self.finish(group, &copy, survey.copies(group), lost).await {
                 failures.insert(group, error);
             }
         }
@@ -170,10 +171,10 @@ impl Node {
             let recovery = async {
                 let place = place?;
                 let mut kept = None;
-                match copy.or_else(|| failed_copy(group).cloned()) {
+                match copy {
                     Some(_) if group == GroupKey::Metadata => {}
-                    Some(copy) => kept = self.continue_alone(group, &copy, copies).await?,
-                    None => self.start_empty(group, place).await?,
+                    Some(copy) => kept = self.continue_alone(group, &copy, survey).await?,
+                    None => self.start_empty(group, place, survey).await?,
                 }
                 self.keep_only(group, place).await.map(|()| kept)
             };
@@ -220,8 +221,8 @@ impl Node {
         let mut held = Vec::new();
         // Each further round holds at least one more group.
         loop {
-            let copies = self.copies(cluster, &order.lost, &held).await?;
-            let plan = self.plan(copies, order)?;
+            let survey = self.survey_replicas(cluster, &order.lost, &held).await?;
+            let plan = self.plan(survey, order)?;
             let stuck = plan.stuck.iter().map(|(group, _)| group_number(*group));
             let unheld: Vec<u64> = stuck.filter(|group| !held.contains(group)).collect();
             if order.plan_only || unheld.is_empty() {
@@ -231,14 +232,10 @@ impl Node {
         }
     }
 
-    fn plan(
-        &self,
-        copies: BTreeMap<GroupKey, Vec<Copy>>,
-        order: &RecoveryOrder,
-    ) -> Result<Plan, RecoveryError> {
+    fn plan(&self, survey: Survey, order: &RecoveryOrder) -> Result<Plan, RecoveryError> {
         let (mut stuck, mut alone) = (Vec::new(), Vec::new());
         for group in self.catalogue().groups().into_keys() {
-            let copies = copies.get(&group).map(Vec::as_slice).unwrap_or_default();
+            let copies = survey.copies(group);
             match outlook(copies) {
                 Outlook::GoesOn(copy) => {
                     if copy.is_only_voter() {
@@ -262,54 +259,22 @@ impl Node {
             }
         }
         Ok(Plan {
-            copies,
+            survey,
             stuck,
             alone,
         })
     }
 
-    /// The replicas that are left, by group. Each node first holds its stale replicas of the groups `held`.
-    async fn copies(
-        &self,
-        cluster: &ClusterRecord,
-        lost: &BTreeSet<u64>,
-        held: &[u64],
-    ) -> Result<BTreeMap<GroupKey, Vec<Copy>>, RecoveryError> {
-        let members = storage_members(cluster).filter(|node| !lost.contains(node));
-        let asked = members.map(|node| async move {
-            let survivors = match self.raft() {
-                Some(raft) if node == self.id() => {
-                    raft.hold_stale_replicas(held);
-                    raft.survivors().ok_or(RecoveryError::Opening)
-                }
-                Some(_) | None => {
-                    let peers = &self.view().peers;
-                    let request = peers.hold_and_list_survivors(node, held.to_vec(), ANSWER_LIMIT);
-                    request.await.map_err(RecoveryError::Silent)
-                }
-            };
-            survivors.map(|survivors| (node, survivors))
-        });
-        let mut copies: BTreeMap<GroupKey, Vec<Copy>> = BTreeMap::new();
-        for answer in futures_util::future::join_all(asked).await {
-            let (node, survivors) = answer?;
-            let placed = self.catalogue().replicas_on(node);
-            for replica in survivors {
-                // Once the metadata has given up a failed replica, its group has continued without it.
-                let is_voter =
-                    placed
-                        .get(&group_with_number(replica.group))
-                        .is_some_and(|(id, role)| {
-                            id.0 == replica.replica && matches!(role, Role::Voter | Role::Leaving)
-                        });
-                if replica.has_failed && !is_voter {
-                    continue;
-                }
-                let group = copies.entry(group_with_number(replica.group)).or_default();
-                group.push(Copy { node, replica });
-            }
-        }
-        Ok(copies)
+    /// A failed replica without any state starts empty where it is, since there may be no other node. The metadata has to
+    /// list that replica, or be able to add it.
+    fn failed_copy<'a>(&self, group: GroupKey, survey: &'a Survey) -> Option<&'a Copy> {
+        let cluster = self.catalogue().cluster()?;
+        let members = self.catalogue().replicas(group)?.members;
+        survey.copies(group).iter().find(|copy| {
+            let (replica, node) = copy.place();
+            let can_be_added = cluster.node(node).is_some_and(NodeRecord::keeps_replicas);
+            copy.replica.has_failed && (members.contains_key(&replica) || can_be_added)
+        })
     }
 
     async fn is_there(&self, node: u64) -> bool {
@@ -321,15 +286,16 @@ impl Node {
         &self,
         group: GroupKey,
         copy: &Copy,
-        copies: &BTreeMap<GroupKey, Vec<Copy>>,
+        survey: &Survey,
     ) -> Result<Option<RecoveredLog>, RecoveryError> {
-        let copies = &copies[&group];
-        let known_term = copies.iter().map(|copy| copy.replica.known_term).max();
+        if copy.replica.has_failed || copy.fails_to_open() {
+            self.check_entries_remain(group, copy).await?;
+        }
         let order = ContinueAloneRequest {
             group: group_number(group),
             replica: copy.replica.replica,
-            above_term: known_term.unwrap_or(0),
-            nodes: copies.iter().map(|copy| copy.node).collect(),
+            above_term: survey.known_term(group),
+            nodes: survey.copies(group).iter().map(|copy| copy.node).collect(),
         };
         self.make_only_voter(copy.node, order)
             .await
@@ -375,12 +341,13 @@ impl Node {
         &self,
         group: GroupKey,
         (replica, node): (ReplicaId, u64),
+        survey: &Survey,
     ) -> Result<(), RecoveryError> {
         tracing::warn!(%group, "no replica survives; recreating the group empty");
         let order = ContinueAloneRequest {
             group: group_number(group),
             replica: replica.0,
-            above_term: 0,
+            above_term: survey.known_term(group),
             nodes: vec![node],
         };
         let deadline = Instant::now() + SETTLE_LIMIT;

@@ -1,8 +1,8 @@
 //! Whether a group can go on by itself, from what its replicas say that are left.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
-use hikyaku_metadata::ReplicaId;
+use hikyaku_metadata::{Member, ReplicaId, Role};
 use hikyaku_raft::Survivor;
 
 /// A replica that is left, and its node.
@@ -65,6 +65,27 @@ pub enum Outlook<'a> {
     Lost,
 }
 
+/// Discards the failed replicas that their group has continued without. `members` is what the metadata lists.
+///
+/// Metadata that was rolled back lacks the latest voters, or lists them as joining. Such a failed replica may be the most
+/// complete one, so it is discarded only if the other replicas form a quorum.
+pub fn discard_superseded(copies: &mut Vec<Copy>, members: &BTreeMap<ReplicaId, Member>) {
+    let listing = |copy: &Copy| {
+        let (replica, node) = copy.place();
+        members.get(&replica).filter(|member| member.node == node)
+    };
+    copies
+        .retain(|copy| !copy.replica.has_failed || !listing(copy).is_some_and(Member::is_given_up));
+    let is_listed_voter = |copy: &Copy| {
+        listing(copy).is_some_and(|member| matches!(member.role, Role::Voter | Role::Leaving))
+    };
+    let mut others = copies.clone();
+    others.retain(|copy| !copy.replica.has_failed || is_listed_voter(copy));
+    if matches!(outlook(&others), Outlook::GoesOn(_)) {
+        *copies = others;
+    }
+}
+
 /// The outlook of a group of which these replicas are left. The members are those that the most complete copy knows.
 pub fn outlook(copies: &[Copy]) -> Outlook<'_> {
     let with_entries = copies.iter().filter(|copy| copy.replica.last.is_some());
@@ -74,12 +95,12 @@ pub fn outlook(copies: &[Copy]) -> Outlook<'_> {
         return Outlook::Stuck(last_voter);
     }
     // Of two that are equal, one that still has all that it confirmed; then a voter, as a learner may have been abandoned.
-    let best = with_entries.max_by_key(|Copy { replica, .. }| {
+    let completeness = |Copy { replica, .. }: &&Copy| {
         let mut voters = replica.voters.iter().flatten();
         let votes = voters.any(|voter| *voter == replica.replica);
         (replica.last, !replica.is_old, votes)
-    });
-    let Some(best) = best else {
+    };
+    let Some(best) = with_entries.clone().max_by_key(completeness) else {
         return Outlook::Lost;
     };
     let whole = |voter: &&u64| {
@@ -87,8 +108,13 @@ pub fn outlook(copies: &[Copy]) -> Outlook<'_> {
         copies.any(|it| it.replica == **voter && !it.is_old)
     };
     let is_majority = |set: &BTreeSet<u64>| 2 * set.iter().filter(whole).count() > set.len();
-    let sets = &best.replica.voters;
-    if !sets.is_empty() && sets.iter().all(is_majority) {
+    let has_quorum = |copy: &Copy| {
+        let sets = &copy.replica.voters;
+        !sets.is_empty() && sets.iter().all(is_majority)
+    };
+    // A failed replica cannot tell the others of voters that only it knows.
+    let running = with_entries.filter(|copy| !copy.replica.has_failed);
+    if has_quorum(best) && running.max_by_key(completeness).is_some_and(has_quorum) {
         Outlook::GoesOn(best)
     } else {
         Outlook::Stuck(best)
@@ -200,6 +226,41 @@ mod tests {
             let copies = [copy(1, (3, 90), is_stale, TWO), failed];
             assert_eq!(outlook(&copies), Outlook::Stuck(&copies[chosen]));
         }
+    }
+
+    #[test]
+    fn a_failed_replica_is_discarded_if_it_was_given_up_or_is_no_voter_beside_a_quorum() {
+        let mut failed = copy(4, (3, 99), true, &[&[2, 3, 4]]);
+        failed.replica.has_failed = true;
+        let first = copy(1, (3, 90), false, THREE);
+        let second = copy(2, (3, 90), false, THREE);
+        for (role, has_quorum, is_kept) in [
+            (None, false, true),
+            (None, true, false),
+            (Some(Role::Joining), false, true),
+            (Some(Role::Joining), true, false),
+            (Some(Role::Voter), true, true),
+            (Some(Role::Damaged), false, false),
+        ] {
+            let member = role.map(|role| (ReplicaId(4), Member { node: 40, role }));
+            let mut copies = vec![failed.clone(), first.clone()];
+            copies.extend(has_quorum.then(|| second.clone()));
+            discard_superseded(&mut copies, &member.into_iter().collect());
+            assert_eq!(copies.contains(&failed), is_kept, "{role:?}, {has_quorum}");
+        }
+    }
+
+    #[test]
+    fn voters_that_only_a_failed_replica_knows_form_no_quorum() {
+        let joint: &[&[u64]] = &[&[1, 2, 5], &[2, 3, 4]];
+        let mut failed = copy(4, (3, 99), true, &[&[2, 3, 4]]);
+        failed.replica.has_failed = true;
+        let copies = [
+            copy(2, (3, 90), false, joint),
+            copy(3, (3, 90), false, joint),
+            failed,
+        ];
+        assert_eq!(outlook(&copies), Outlook::Stuck(&copies[2]));
     }
 
     #[test]

@@ -48,4 +48,5 @@ mod three_nodes;
 mod time;
 mod two_voters;
 mod undone_receives;
+mod unlisted_replicas;
 mod waiting_polls;

@@ -8,30 +8,32 @@ use std::time::Duration;
 use hikyaku_cluster::{Node, RecoveryOrder, Rollback};
 use hikyaku_metadata::{
     AccessKeyState, Attributes, ChangeAccessKey, Command, CreateAccessKey, GroupKey,
-    LOST_AND_FOUND, NodeState, QueueRecord, Reply, SealedSecret, SetAttributes, SetNodeState,
-    TenantId,
+    LOST_AND_FOUND, NodeState, QueueRecord, ReplicaDamaged, ReplicaId, ReplicaRemoved, Reply,
+    SealedSecret, SetAttributes, SetNodeState, TenantId,
 };
+use hikyaku_queue::PartitionId;
+use hikyaku_raft::RaftNode;
 use hikyaku_storage::SimDisk;
-use hikyaku_test_node::Wires;
+use hikyaku_test_node::{NodeBuilder, Wires, address};
 use tokio::time::sleep;
 
 use super::membership::{join, wait_until_placed, wait_until_replicated, wait_until_spread};
-use super::recovery::stall_after_giving_up;
 use super::routers::router;
 use super::support::{
-    Expect, bodies, cluster, disks, lose, message, new_queue, ordered, queue, send, up_to,
+    Expect, bodies, cluster, disks, lose, message, new_queue, ordered, queue, send,
+    start_with_raft, up_to,
 };
 
-const SETTLE: Duration = Duration::from_secs(20);
+pub const SETTLE: Duration = Duration::from_secs(20);
 
-struct Cluster {
+pub struct Cluster {
     wires: Wires,
-    nodes: BTreeMap<u64, Arc<Node>>,
+    pub nodes: BTreeMap<u64, Arc<Node>>,
     disks: BTreeMap<u64, Arc<SimDisk>>,
 }
 
 impl Cluster {
-    async fn of(size: u64) -> Self {
+    pub async fn of(size: u64) -> Self {
         let (wires, disks) = (Wires::default(), disks());
         let nodes = (1..).zip(cluster(&wires, &disks).await).collect();
         let disks = (1..).zip(disks).collect();
@@ -48,32 +50,41 @@ impl Cluster {
         cluster
     }
 
-    fn any(&self) -> &Node {
+    pub fn any(&self) -> &Node {
         self.nodes.values().next().expect("a node runs")
     }
 
-    fn hosts(&self, group: GroupKey) -> Vec<u64> {
+    pub fn hosts(&self, group: GroupKey) -> Vec<u64> {
         let replicas = self.any().catalogue().replicas(group).expect("placed");
         replicas.members.values().map(|it| it.node).collect()
     }
 
-    async fn set_state(&self, node: u64, state: NodeState) {
+    pub async fn set_state(&self, node: u64, state: NodeState) {
         let set = Command::SetNodeState(SetNodeState { node, state });
         let reply = self.any().control().execute(set).await.expect("executed");
         assert!(matches!(reply, Reply::NodeStateSet(Ok(_))), "{reply:?}");
     }
 
     /// Stops a node and returns an image of its disk.
-    async fn stop(&mut self, node: u64) -> SimDisk {
+    pub async fn stop(&mut self, node: u64) -> SimDisk {
         lose(&self.wires, self.nodes.remove(&node).expect("runs")).await;
         self.disks[&node].image()
     }
 
-    async fn start(&mut self, node: u64, disk: SimDisk) {
+    pub async fn start(&mut self, node: u64, disk: SimDisk) {
         let disk = Arc::new(disk);
         self.nodes
             .insert(node, join(&self.wires, node, &disk).await);
         self.disks.insert(node, disk);
+    }
+
+    pub async fn restart_with_raft(&mut self, node: u64) -> Arc<RaftNode> {
+        let disk = Arc::new(self.stop(node).await);
+        let builder = NodeBuilder::member(&self.wires, node, &disk).announcing(&address(node));
+        let (started, raft) = start_with_raft(builder, None).await;
+        self.nodes.insert(node, started);
+        self.disks.insert(node, disk);
+        raft
     }
 
     /// Loses all replicas of the metadata but one that missed the latest changes, and recovers.
@@ -311,45 +322,30 @@ async fn replicas_that_moved_in_the_lost_history_are_kept() {
     assert!(!replicas.is_lost(), "{replicas:?}");
 }
 
+/// A node would open that replica empty, although the partition counts on its votes.
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_partition_recovers_from_a_replica_that_the_recovered_metadata_does_not_list() {
-    let mut cluster = Cluster::of(7).await;
-    let metadata = cluster.hosts(GroupKey::Metadata);
-    let orders = queue(cluster.any(), "orders", false).await;
-    let group = GroupKey::Partition(orders.descriptor.spread[0]);
-    let hosts = cluster.hosts(group);
-    let survivor = *metadata.iter().find(|node| !hosts.contains(node)).unwrap();
-    let drained = *hosts.iter().find(|node| !metadata.contains(node)).unwrap();
-    let image = cluster.stop(survivor).await;
-    sleep(Duration::from_secs(5)).await;
-    for node in &metadata {
-        cluster.set_state(*node, NodeState::Cordoned).await;
-    }
-    cluster.set_state(drained, NodeState::Draining).await;
-    let is_drained = |groups: &[BTreeSet<u64>]| !groups.iter().any(|on| on.contains(&drained));
-    wait_until_placed(cluster.any(), "drained", is_drained).await;
-    send(cluster.any(), &orders, vec![message(1)]).await;
+async fn a_removed_replica_from_the_bootstrap_is_not_listed_again_as_a_lost_voter() {
+    let mut cluster = Cluster::of(3).await;
+    let group = GroupKey::Partition(PartitionId(0));
+    let replica = ReplicaId(1);
+    cluster.stop(1).await;
     sleep(SETTLE).await;
-
-    let mut lost: BTreeSet<u64> = metadata.into_iter().chain(hosts).collect();
-    lost.retain(|node| ![survivor, drained].contains(node));
-    for node in &lost {
-        cluster.stop(*node).await;
-    }
-    cluster.start(survivor, image).await;
-    sleep(SETTLE).await;
-    let order = RecoveryOrder {
-        lost: lost.clone(),
-        start_empty: true,
-        plan_only: false,
+    let control = cluster.any().control();
+    let damaged = control.execute(ReplicaDamaged { group, replica }).await;
+    damaged.expect("executed").expect("accepted");
+    let catalogue = cluster.any().catalogue();
+    let removed = ReplicaRemoved {
+        group,
+        replica,
+        version: catalogue.replicas(group).expect("placed").version,
     };
-    let node = &cluster.nodes[&survivor];
-    let recovery = node.recover(&order);
-    // The drained node has time to report that it lacks its replica.
-    let recovered = stall_after_giving_up(recovery, node, *lost.first().unwrap()).await;
-    recovered.expect("recovered");
-    assert_eq!(bodies(&node.received(&orders, up_to(10)).await), [1]);
-    wait_until_replicated(node).await;
+    let removed = control.execute(removed).await;
+    removed.expect("executed").expect("accepted");
+
+    cluster.restore(BTreeMap::new()).await;
+    sleep(SETTLE).await;
+    let replicas = cluster.any().catalogue().replicas(group).expect("placed");
+    assert!(!replicas.members.contains_key(&replica), "{replicas:?}");
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
