@@ -12,11 +12,13 @@
 //! another id, most likely on this node again. Where most replicas of a group have failed, none is reported or dropped.
 
 use std::collections::BTreeMap;
+use std::iter::zip;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use futures_util::StreamExt;
+use futures_util::future::join_all;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::{GroupKey, Metadata, NodeRecord, ReplicaDamaged, ReplicaId, Role};
 use hikyaku_queue::{Partition, PartitionId};
@@ -268,10 +270,12 @@ impl LocalReplicas {
             closed_replicas.push((group, ReplicaId(replica), cause));
         }
         // Only now: a report needs the metadata, whose other voter may be waiting for the replica here to be closed.
+        let groups = closed_replicas.iter().map(|(group, _, _)| *group);
+        // All at once, because each check may wait for a silent node.
+        let dispensable = join_all(groups.map(|group| self.is_dispensable(group))).await;
         let mut reported = true;
-        for (group, replica, cause) in closed_replicas {
-            reported &=
-                self.is_dispensable(group).await && self.report(group, replica, &cause).await;
+        for ((group, replica, cause), is_dispensable) in zip(closed_replicas, dispensable) {
+            reported &= is_dispensable && self.report(group, replica, &cause).await;
         }
         reported
     }

@@ -272,7 +272,9 @@ impl Node {
         let members = self.catalogue().replicas(group)?.members;
         survey.copies(group).iter().find(|copy| {
             let (replica, node) = copy.place();
-            let can_be_added = cluster.node(node).is_some_and(NodeRecord::keeps_replicas);
+            let is_from_bootstrap = cluster.node(replica.0).is_some();
+            let can_be_added =
+                !is_from_bootstrap && cluster.node(node).is_some_and(NodeRecord::keeps_replicas);
             copy.replica.has_failed && (members.contains_key(&replica) || can_be_added)
         })
     }
