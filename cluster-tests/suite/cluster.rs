@@ -61,6 +61,24 @@ async fn one_cluster_forms_whatever_the_order_of_the_starts() -> anyhow::Result<
     Ok(())
 }
 
+#[tokio::test(crate = "seeded")]
+async fn a_repeated_rejection_of_a_bootstrap_request_is_logged_once() -> anyhow::Result<()> {
+    let mut servers = Server::cluster(3)?;
+    servers[2].argue(&["--cluster-replication", "5"]);
+    for server in &mut servers {
+        server.launch()?;
+    }
+    let rejections = |server: &Server| server.log().matches("rejected a bootstrap request").count();
+    let has_rejected = async || Ok(servers.iter().any(|server| rejections(server) > 0));
+    WAIT.until("a rejection", has_rejected).await?;
+
+    // The request is repeated several times meanwhile.
+    sleep(Duration::from_secs(3)).await;
+
+    assert_eq!(servers.iter().map(rejections).max(), Some(1));
+    Ok(())
+}
+
 /// A volume that was lost is a new node of the same cluster: it is not taken for the voter that lived
 /// there, and new nodes found no second cluster, however many of them there are.
 async fn lost_volumes_found_nothing(nodes: usize, lost: usize) -> anyhow::Result<()> {
