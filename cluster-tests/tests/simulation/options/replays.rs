@@ -215,7 +215,15 @@ impl Archive {
             let policy = policy.to_string();
             let form = subscription(&self.arn, &queue_arn(queue))
                 .with_attributes(&[("RawMessageDelivery", "true"), ("ReplayPolicy", &policy)]);
-            let response = client.connect().await?.query(form).await?;
+            let mut connection = client.connect().await?;
+            let response = match connection.query(form).await {
+                // An attempt that seemed to fail took effect, and the beginning has moved since.
+                Err(error) if error.to_string().contains("Subscription already exists") => {
+                    let form = subscription(&self.arn, &queue_arn(queue));
+                    connection.query(form).await?
+                }
+                response => response?,
+            };
             let arn = query::text(&response, "SubscriptionArn").context("no SubscriptionArn")?;
             anyhow::Ok(arn.into_owned())
         })
