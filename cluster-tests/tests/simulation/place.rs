@@ -83,6 +83,10 @@ pub struct Place {
     joined: bool,
     /// Whether the wrong clock may have been within the accepted skew.
     has_skewed_clock: bool,
+    /// The servers that bootstrap the cluster and have never been ready.
+    unready_founders: Vec<&'static str>,
+    /// Whether a clock went wrong while a group may not have had its first leader.
+    has_wrong_clock_at_bootstrap: bool,
     /// The disk as it was when `LostWrites` began.
     before_loss: Option<SimDisk>,
     /// The disks as they were when `MajorityDamage` began, by server.
@@ -126,6 +130,8 @@ impl Place {
             rng,
             joined: false,
             has_skewed_clock: false,
+            unready_founders: founders.to_vec(),
+            has_wrong_clock_at_bootstrap: false,
             before_loss: None,
             before_damage: BTreeMap::new(),
             boot_ahead_ms: 0,
@@ -201,6 +207,11 @@ impl Place {
         self.site.tenants.all_delivered()
     }
 
+    /// Whether a group may have taken its first time of day from the wrong clock.
+    pub fn has_wrong_clock_at_bootstrap(&self) -> bool {
+        self.has_wrong_clock_at_bootstrap
+    }
+
     /// Something happens to a server; whether it does.
     pub fn change(&mut self, sim: &Sim<'_>, server: &'static str, change: Change) -> bool {
         let now = self.now(sim);
@@ -244,6 +255,7 @@ impl Place {
                 let off_ms = machine.clocks().jump(sim.elapsed(), by_ms, ppm);
                 let drift_ms = LONGEST_RUN.as_secs() * ppm.unsigned_abs() / 1_000;
                 self.has_skewed_clock |= off_ms.unsigned_abs() <= ACCEPTED_SKEW_MS + drift_ms;
+                self.has_wrong_clock_at_bootstrap |= !self.unready_founders.is_empty();
             }
             Change::Begins(Fault::Sleep) => {
                 let Some(recorder) = self.slot.get() else {
@@ -491,6 +503,10 @@ impl Place {
     /// Looks for processes that ended, or that a disk has ended.
     pub fn watch(&mut self, sim: &mut Sim<'_>, faults: &mut Faults) {
         let now = self.now(sim);
+        self.unready_founders.retain(|server| {
+            let node = self.machines[server].node();
+            !node.is_some_and(|node| node.is_ready())
+        });
         for server in HOSTS.iter().copied().take(self.machines.len()) {
             let machine = Arc::clone(&self.machines[server]);
             let aborted = machine.disk().aborted();

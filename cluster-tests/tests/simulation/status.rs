@@ -1,6 +1,7 @@
 //! Reads the cluster's status as an operator does, and checks that it is not healthy while a queue is stalled.
 //!
-//! The operator helps in one case only: after damage on a majority, by the command that the status names.
+//! The operator runs the command that the status names in two cases only: after damage on a majority, and if a clock was
+//! wrong during the bootstrap.
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -9,7 +10,7 @@ use std::time::Duration;
 
 use hikyaku_admin::status::problems;
 use hikyaku_cluster::ConditionKind;
-use hikyaku_proto::admin::{RecoverRequest, SurveyRequest};
+use hikyaku_proto::admin::{AcceptTimeRequest, RecoverRequest, SurveyRequest};
 use tokio::time::timeout;
 use turmoil::Sim;
 
@@ -30,6 +31,9 @@ const RECOVERY_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// How a status advises a recovery without lost nodes.
 const RECOVERY_ADVICE: &str = "too few intact replicas";
+
+/// How a status reports that a group holds the time of day from before a failover or an outage.
+const HELD_TIME: &str = "after an outage, the wall clocks are";
 
 /// The advice applies only to a problem that lasts, so the operator follows it after this many statuses in a row.
 const ADVICES_NEEDED: u32 = 3;
@@ -56,6 +60,7 @@ struct Request {
     server: &'static str,
     /// See [`Place::failed_disks`].
     failed_disks: BTreeSet<u64>,
+    may_accept_time: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -116,6 +121,7 @@ impl Monitor {
             self.request.set(Some(Request {
                 server: servers[self.requests % servers.len()],
                 failed_disks: place.failed_disks().clone(),
+                may_accept_time: place.has_wrong_clock_at_bootstrap(),
             }));
             sim.bounce(MONITOR);
         }
@@ -138,6 +144,9 @@ async fn operate(request: &Request, recovery: &Cell<Recovery>) -> Health {
         recovery.set(Recovery::Allowed { advices: 0 });
     }
     let health = health(request).await;
+    if request.may_accept_time && health.as_ref().is_err_and(|text| text.contains(HELD_TIME)) {
+        accept_time(request.server).await;
+    }
     if let Recovery::Allowed { advices } = recovery.get() {
         let is_advised = health
             .as_ref()
@@ -149,6 +158,15 @@ async fn operate(request: &Request, recovery: &Cell<Recovery>) -> Health {
         });
     }
     health
+}
+
+/// After a failure, the next status shows the hold again.
+async fn accept_time(server: &'static str) {
+    let mut client = admin_port::client(server);
+    let response = timeout(TIMEOUT, client.accept_time(AcceptTimeRequest {})).await;
+    if matches!(response, Ok(Ok(_))) {
+        println!("{FIRED}TimeAccepted 1");
+    }
 }
 
 async fn recover(server: &'static str) -> Result<(), String> {

@@ -62,6 +62,32 @@ fn the_next_leader_holds_an_outage_that_is_not_logged_yet() {
 }
 
 #[test]
+fn a_new_group_holds_the_correction_of_its_first_time_only_after_a_failover() {
+    let wrong_ms = YEAR_MS - HOUR_MS;
+    let (_, first) = clock_at(YEAR_MS);
+    first.heard_follower(2, follower(wrong_ms, 0));
+    assert!(!first.is_ready_to_lead(2));
+    first.lead(applied(0));
+    let logged = LoggedTime {
+        applied: first.dated_time(),
+        ..applied(0)
+    };
+    assert_eq!(logged.applied.day_ms, wrong_ms);
+
+    first.heard_follower(3, follower(YEAR_MS, 0));
+    assert_eq!((first.dated_time().day_ms, first.doubt()), (YEAR_MS, None));
+
+    let (_, second) = clock_at(YEAR_MS);
+    second.heard_follower(3, follower(YEAR_MS, 0));
+    second.lead(logged);
+    let doubt = TimeDoubt::HeldOutage {
+        by_ms: HOUR_MS.cast_signed(),
+        accepted_in: STEP_HOLD,
+    };
+    assert_eq!(second.doubt(), Some(doubt));
+}
+
+#[test]
 fn a_majority_that_starts_later_has_its_outage_held() {
     let (_, clock) = clock_at(YEAR_MS);
     let ahead = restarted(YEAR_MS + HOUR_MS, STOP.time_ms, STOP.day_ms);
