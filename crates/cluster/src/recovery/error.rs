@@ -102,3 +102,17 @@ fn describe_all(failures: &BTreeMap<GroupKey, RecoveryError>) -> String {
     }
     lines.join("\n")
 }
+
+/// Adds the node and the remedy to a reason that does not have them yet.
+pub fn blocked_by(node: u64, reason: &str) -> String {
+    if reason.contains("--lost") {
+        return reason.to_owned();
+    }
+    // That node only needs more time, and giving it up would lose the most complete replica.
+    if reason.ends_with("run the command again") {
+        return format!("node {node:016x}: {reason}");
+    }
+    format!(
+        "node {node:016x}: {reason}; if that persists, repair the node, or stop it and add `--lost {node:016x}`"
+    )
+}

@@ -17,9 +17,9 @@ mod outlook;
 mod placement;
 pub mod report;
 mod survey;
+mod timeouts;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
 use futures_util::StreamExt;
 use hikyaku_metadata::{ClusterRecord, GroupKey, NodeRecord, ReplicaId};
@@ -29,18 +29,11 @@ use tokio::time::Instant;
 use crate::node::Node;
 use crate::state_machines::group_number;
 pub use error::RecoveryError;
+use error::blocked_by;
 use outlook::{Copy, Outlook, outlook};
 use report::Rollback;
-use survey::Survey;
-
-/// How long a node may take to say what it has.
-const ANSWER_LIMIT: Duration = Duration::from_secs(5);
-
-/// How long the metadata may take to have a leader again, and a new replica to be opened.
-const SETTLE_LIMIT: Duration = Duration::from_secs(60);
-
-/// How often that is checked.
-const SETTLE_INTERVAL: Duration = Duration::from_millis(200);
+use survey::{Survey, storage_members};
+use timeouts::{ANSWER_LIMIT, SETTLE_INTERVAL, SETTLE_LIMIT};
 
 /// Groups that are recovered at once.
 const GROUPS_AT_ONCE: usize = 8;
@@ -362,26 +355,4 @@ impl Node {
         }
         Ok(())
     }
-}
-
-fn storage_members(cluster: &ClusterRecord) -> impl Iterator<Item = u64> {
-    let members = cluster
-        .nodes
-        .iter()
-        .filter(|record| record.is_member() && record.storage);
-    members.map(|record| record.node)
-}
-
-/// Adds the node and the remedy to a reason that does not have them yet.
-fn blocked_by(node: u64, reason: &str) -> String {
-    if reason.contains("--lost") {
-        return reason.to_owned();
-    }
-    // That node only needs more time, and giving it up would lose the most complete replica.
-    if reason.ends_with("run the command again") {
-        return format!("node {node:016x}: {reason}");
-    }
-    format!(
-        "node {node:016x}: {reason}; if that persists, repair the node, or stop it and add `--lost {node:016x}`"
-    )
 }

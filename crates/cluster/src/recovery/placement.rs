@@ -10,8 +10,9 @@ use hikyaku_metadata::{
 use hikyaku_proto::node as wire;
 use hikyaku_raft::PeerError;
 
+use super::error::RecoveryError;
 use super::outlook::Copy;
-use super::{ANSWER_LIMIT, RecoveryError, SETTLE_INTERVAL};
+use super::timeouts::{ANSWER_LIMIT, SETTLE_INTERVAL};
 use crate::metadata::cluster_view::ClusterView;
 use crate::node::Node;
 use crate::state_machines::{METADATA_GROUP, group_number, group_with_number};

@@ -6,10 +6,9 @@ use hikyaku_metadata::{ClusterRecord, GroupKey};
 use hikyaku_raft::Survivor;
 use tokio::time::Instant;
 
+use super::error::{RecoveryError, blocked_by};
 use super::outlook::{Copy, discard_superseded};
-use super::{
-    ANSWER_LIMIT, RecoveryError, SETTLE_INTERVAL, SETTLE_LIMIT, blocked_by, storage_members,
-};
+use super::timeouts::{ANSWER_LIMIT, SETTLE_INTERVAL, SETTLE_LIMIT};
 use crate::node::Node;
 use crate::state_machines::{group_number, group_with_number};
 
@@ -111,4 +110,13 @@ impl Node {
             }
         }
     }
+}
+
+/// The nodes that may have replicas.
+pub fn storage_members(cluster: &ClusterRecord) -> impl Iterator<Item = u64> {
+    let members = cluster
+        .nodes
+        .iter()
+        .filter(|record| record.is_member() && record.storage);
+    members.map(|record| record.node)
 }
