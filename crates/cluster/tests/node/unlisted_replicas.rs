@@ -44,8 +44,14 @@ impl UnlistedReplica {
         let orders = queue(cluster.any(), "orders", false).await;
         let group = GroupKey::Partition(orders.descriptor.spread[0]);
         let hosts = cluster.hosts(group);
-        let metadata_node = *metadata.iter().find(|node| !hosts.contains(node)).unwrap();
-        let drained = *hosts.iter().find(|node| !metadata.contains(node)).unwrap();
+        let metadata_node = *metadata
+            .iter()
+            .find(|node| !hosts.contains(node))
+            .expect("found");
+        let drained = *hosts
+            .iter()
+            .find(|node| !metadata.contains(node))
+            .expect("found");
         let image = cluster.stop(metadata_node).await;
         sleep(Duration::from_secs(5)).await;
         for node in &metadata {
@@ -55,7 +61,7 @@ impl UnlistedReplica {
         let is_drained = |groups: &[BTreeSet<u64>]| !groups.iter().any(|on| on.contains(&drained));
         wait_until_placed(cluster.any(), "drained", is_drained).await;
         let mut new_hosts = cluster.hosts(group).into_iter();
-        let replica_node = new_hosts.find(|node| !hosts.contains(node)).unwrap();
+        let replica_node = new_hosts.find(|node| !hosts.contains(node)).expect("found");
         let replica_raft = cluster.restart_with_raft(replica_node).await;
         sleep(SETTLE).await;
         send(cluster.any(), &orders, vec![message(1)]).await;
@@ -97,7 +103,9 @@ impl UnlistedReplica {
         let node = &self.cluster.nodes[&coordinator];
         let recovery = node.recover(&order);
         // The drained node has time to report that it lacks its replica.
-        let recovered = stall_after_giving_up(recovery, node, *self.lost.first().unwrap()).await;
+        let recovered =
+            stall_after_giving_up(recovery, node, *self.lost.first().expect("a node is lost"))
+                .await;
         recovered.expect("recovered");
         assert_eq!(bodies(&node.received(&self.orders, up_to(10)).await), [1]);
         wait_until_replicated(node).await;
@@ -139,7 +147,12 @@ async fn a_recovery_does_not_continue_from_a_replica_that_was_deleted_meanwhile(
     let node = &unlisted.cluster.nodes[&unlisted.replica_node];
     let order = unlisted.order();
     let mut recovery = pin!(node.recover(&order));
-    run_until_given_up(recovery.as_mut(), node, *unlisted.lost.first().unwrap()).await;
+    run_until_given_up(
+        recovery.as_mut(),
+        node,
+        *unlisted.lost.first().expect("a node is lost"),
+    )
+    .await;
 
     let raft = &unlisted.replica_raft;
     let Survivor { group, replica, .. } = local_replica(raft, &unlisted.orders);
