@@ -207,7 +207,7 @@ impl Reconciler {
         };
         // The metadata cannot have lost a replica from the bootstrap. It has removed the replica, whose node would now
         // open it empty under the id of a voter.
-        let is_from_bootstrap = |id: ReplicaId| self.read(|metadata| metadata.node(id.0).is_some());
+        let is_from_bootstrap = |id| self.read(|metadata| metadata.is_bootstrap_replica(id));
         let mut voters = voters.iter().map(|it| (ReplicaId(it.replica), it.node));
         let unknown = voters.find(|(id, node)| {
             !members.contains_key(id) && !is_leaving(*node) && !is_from_bootstrap(*id)

@@ -265,9 +265,8 @@ impl Node {
         let members = self.catalogue().replicas(group)?.members;
         survey.copies(group).iter().find(|copy| {
             let (replica, node) = copy.place();
-            let is_from_bootstrap = cluster.node(replica.0).is_some();
-            let can_be_added =
-                !is_from_bootstrap && cluster.node(node).is_some_and(NodeRecord::keeps_replicas);
+            let can_be_added = !cluster.is_bootstrap_replica(replica)
+                && cluster.node(node).is_some_and(NodeRecord::keeps_replicas);
             copy.replica.has_failed && (members.contains_key(&replica) || can_be_added)
         })
     }

@@ -97,7 +97,7 @@ pub fn plan_replacement(
     replicas: &Replicas,
     (kept, node): (ReplicaId, u64),
 ) -> Result<Vec<Command>, StartMoveError> {
-    if cluster.node(kept.0).is_some() && reserves_node_ids(level) {
+    if cluster.is_bootstrap_replica(kept) && reserves_node_ids(level) {
         return Err(StartMoveError::ReplicaKnown(kept));
     }
     let host = cluster.node(node).ok_or(StartMoveError::NoSuchNode(node))?;

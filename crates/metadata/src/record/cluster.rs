@@ -3,7 +3,7 @@
 use crate::codec::{DecodeError, Reader, Writer};
 use crate::coded::{Coded, fields};
 use crate::record::node::NodeRecord;
-use crate::record::replicas::DEFAULT_REPLICATION;
+use crate::record::replicas::{DEFAULT_REPLICATION, ReplicaId};
 use std::fmt;
 
 /// What was decided when the cluster was founded, and the nodes that have joined since.
@@ -65,6 +65,11 @@ impl ClusterRecord {
     /// A node by id, decommissioned or not.
     pub fn node(&self, node: u64) -> Option<&NodeRecord> {
         self.nodes.iter().find(|record| record.node == node)
+    }
+
+    /// Whether the replica was created by the bootstrap, which gives each replica the id of its node.
+    pub fn is_bootstrap_replica(&self, replica: ReplicaId) -> bool {
+        self.node(replica.0).is_some()
     }
 
     /// Writes the record in its versioned form, for catalogue copies.

@@ -2,11 +2,18 @@
 
 use super::ClusterState;
 use crate::record::node::{NodeRecord, NodeState};
+use crate::record::replicas::ReplicaId;
 
 impl ClusterState {
     /// A node by id, decommissioned or not.
     pub fn node(&self, node: u64) -> Option<&NodeRecord> {
         self.cluster()?.node(node)
+    }
+
+    /// See [`crate::ClusterRecord::is_bootstrap_replica`].
+    pub fn is_bootstrap_replica(&self, replica: ReplicaId) -> bool {
+        self.cluster()
+            .is_some_and(|cluster| cluster.is_bootstrap_replica(replica))
     }
 
     /// Adds or replaces the record of a node.

@@ -116,7 +116,7 @@ fn check_add(
     replica: ReplicaId,
     node: u64,
 ) -> Result<(), StartMoveError> {
-    let is_reserved = state.node(replica.0).is_some() && reserves_node_ids(state.formats());
+    let is_reserved = state.is_bootstrap_replica(replica) && reserves_node_ids(state.formats());
     if is_reserved || replicas.members.contains_key(&replica) {
         return Err(StartMoveError::ReplicaKnown(replica));
     }
