@@ -130,7 +130,7 @@ pub use hikyaku_queue::{
 pub use machine::{Metadata, Outcome};
 pub use placement::balancer::observed::{Observed, PlacementLimits};
 pub use placement::balancer::plan;
-pub use placement::balancer::step::Step;
+pub use placement::balancer::step::{AbandonReason, Step};
 pub use placement::first_replicas::{Placement, founding_leaders, founding_placement};
 pub use placement::recovery::{next_recovery_step, plan_replacement};
 pub use placement::rows::{QUEUES_PER_PARTITION, partition_rows};

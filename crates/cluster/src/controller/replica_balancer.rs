@@ -237,8 +237,12 @@ impl ReplicaBalancer {
                 self.view.placement_changes.count(PlacementChange::Replica);
                 self.execute(Command::StartMove(start)).await;
             }
-            Step::Abandon { group, version } => {
-                tracing::warn!(%group, "abandoning a replica move");
+            Step::Abandon {
+                group,
+                version,
+                reason,
+            } => {
+                tracing::warn!(%group, %reason, "abandoning a replica move");
                 let abandon = AbandonMove { group, version };
                 self.execute(Command::AbandonMove(abandon)).await;
             }

@@ -2,7 +2,8 @@
 
 use crate::world::World;
 use hikyaku_metadata::{
-    GroupKey, NodeState, PlacementLimits, ReplicaId, Reply, Role, Step, founding_placement,
+    AbandonReason, GroupKey, NodeState, PlacementLimits, ReplicaId, Reply, Role, Step,
+    founding_placement,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -283,14 +284,27 @@ fn a_replica_that_cannot_catch_up_is_given_up() {
         let (group, replicas) = world.groups().find(moving).expect("one is joining");
         (group, replicas.version)
     };
-    let gives_up = |world: &World| world.plan().contains(&Step::Abandon { group, version });
+    let abandonment = |world: &World| {
+        world.plan().into_iter().find_map(|step| match step {
+            Step::Abandon {
+                group: abandoned,
+                version: planned,
+                reason,
+            } if (abandoned, planned) == (group, version) => Some(reason),
+            _ => None,
+        })
+    };
     world.silence(4, 59_999);
-    assert!(!gives_up(&world));
+    assert_eq!(abandonment(&world), None);
     world.silence(4, 60_000);
-    assert!(gives_up(&world));
+    assert_eq!(abandonment(&world), Some(AbandonReason::TargetLost));
     world.silence(4, 0);
     world.set_state(4, NodeState::Draining);
-    assert!(gives_up(&world), "what is to leave need not come");
+    assert_eq!(
+        abandonment(&world),
+        Some(AbandonReason::TargetLeaving),
+        "what is to leave need not come"
+    );
     world.settle();
     assert_eq!(world.nodes_of(group), [1, 2, 3]);
 }
@@ -307,7 +321,11 @@ fn a_voter_that_cannot_be_spared_any_more_stays() {
     let version = world.cluster.metadata.replicas(group).unwrap().version;
     // Of the two that stay one dies before the third is gone.
     world.silence(1, 60_000);
-    let given_up = Step::Abandon { group, version };
+    let given_up = Step::Abandon {
+        group,
+        version,
+        reason: AbandonReason::VoterNeeded,
+    };
     assert!(world.plan().contains(&given_up), "{:?}", world.plan());
     world.settle();
     assert!(world.has_everywhere(2));

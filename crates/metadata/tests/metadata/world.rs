@@ -196,7 +196,7 @@ impl World {
                 let node = replicas.joining().map(stays);
                 assert!(node.is_none_or(|it| self.is_alive(it.node)));
             }
-            Step::Abandon { group, version } => {
+            Step::Abandon { group, version, .. } => {
                 let abandon = Command::AbandonMove(AbandonMove { group, version });
                 assert_eq!(
                     self.cluster.ask(1, abandon),

@@ -1,7 +1,7 @@
 //! A plan while it is made: the cluster as it will be after all moves that are planned or under way.
 
 use super::observed::{Observed, PlacementLimits};
-use super::step::Step;
+use super::step::{AbandonReason, Step};
 use super::tally::{NO_GAIN, Scope, Tally};
 use crate::record::cluster::ClusterRecord;
 use crate::record::node::NodeRecord;
@@ -88,21 +88,31 @@ impl<'a> Draft<'a> {
     /// moves whose leaving replica is needed for a majority again.
     pub(crate) fn abandon(&mut self) {
         for (group, replicas) in self.groups {
-            let stuck = match (replicas.joining(), replicas.leaving()) {
+            let reason = match (replicas.joining(), replicas.leaving()) {
+                (Some((_, member)), _) if self.is_given_up(member.node) => {
+                    Some(AbandonReason::TargetLost)
+                }
                 (Some((_, member)), _) => {
-                    self.is_given_up(member.node) || !self.nodes[&member.node].keeps_replicas()
+                    let is_leaving = !self.nodes[&member.node].keeps_replicas();
+                    is_leaving.then_some(AbandonReason::TargetLeaving)
                 }
                 (None, Some((_, member))) => {
                     let others = replicas.voters().filter(|it| it.node != member.node);
                     let (with_move_abandoned, rest): (Vec<&Member>, Vec<&Member>) = others
                         .partition(|it| it.role == Role::Damaged || self.is_given_up(it.node));
-                    with_move_abandoned.len() >= rest.len()
+                    (with_move_abandoned.len() >= rest.len()).then_some(AbandonReason::VoterNeeded)
                 }
-                (None, None) => false,
+                (None, None) => None,
             };
-            if stuck && has_majority(replicas, self.seen, self.limits) {
+            if let Some(reason) = reason
+                && has_majority(replicas, self.seen, self.limits)
+            {
                 let (group, version) = (*group, replicas.version);
-                self.steps.push(Step::Abandon { group, version });
+                self.steps.push(Step::Abandon {
+                    group,
+                    version,
+                    reason,
+                });
             }
         }
     }

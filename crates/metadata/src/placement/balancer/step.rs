@@ -1,6 +1,7 @@
 //! The steps of a plan.
 
 use crate::record::replicas::{GroupKey, ReplicaId};
+use std::fmt;
 
 /// One step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -22,6 +23,8 @@ pub enum Step {
         group: GroupKey,
         /// The version of its replicas.
         version: u64,
+        /// Why the move cannot finish.
+        reason: AbandonReason,
     },
     /// Transfer the leadership of a group.
     TransferLeader {
@@ -36,4 +39,25 @@ pub enum Step {
         /// The node.
         node: u64,
     },
+}
+
+/// Why a replica move is abandoned.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum AbandonReason {
+    /// The node of the joining replica is considered lost.
+    TargetLost,
+    /// The node of the joining replica is being drained or decommissioned.
+    TargetLeaving,
+    /// The group has no healthy majority without the leaving replica.
+    VoterNeeded,
+}
+
+impl fmt::Display for AbandonReason {
+    fn fmt(&self, formatter: &mut fmt::Formatter<'_>) -> fmt::Result {
+        formatter.write_str(match self {
+            Self::TargetLost => "the new replica's node is considered lost",
+            Self::TargetLeaving => "the new replica's node is being drained or decommissioned",
+            Self::VoterNeeded => "the group needs the leaving replica for a majority",
+        })
+    }
 }
