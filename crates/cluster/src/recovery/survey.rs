@@ -71,7 +71,7 @@ impl Node {
         group: GroupKey,
         copy: &Copy,
     ) -> Result<(), RecoveryError> {
-        let failure = |reason| RecoveryError::Replica {
+        let failure = |reason: &str| RecoveryError::Replica {
             group,
             reason: blocked_by(copy.node, reason),
         };
@@ -81,9 +81,14 @@ impl Node {
             match self.survivors_on(copy.node, &[]).await {
                 Ok(survivors) => break survivors,
                 Err(_) if Instant::now() < deadline => tokio::time::sleep(SETTLE_INTERVAL).await,
+                Err(RecoveryError::Silent(cause)) => {
+                    return Err(failure(&format!(
+                        "it did not list its replicas ({cause}); run the command again"
+                    )));
+                }
                 Err(_) => {
                     return Err(failure(
-                        "it did not list its replicas; run the command again",
+                        "it is still opening its replicas; run the command again",
                     ));
                 }
             }
