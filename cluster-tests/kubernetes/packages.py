@@ -15,6 +15,7 @@ import tempfile
 import urllib.request
 from pathlib import Path
 
+import boto3
 import yaml
 
 import name_service
@@ -23,6 +24,7 @@ from processes import expect, run, running, sqs
 IMAGE = Path(__file__).resolve().parents[2] / "helm/image"
 CONFIG = Path("/etc/hikyaku/hikyaku.toml")
 TOKEN = Path("/etc/hikyaku/admin.token")
+SECRET = Path("/etc/hikyaku/access.secret")
 
 
 def get(url: str) -> str:
@@ -111,8 +113,24 @@ def old_package(work: Path) -> Path:
     return work / "old.deb"
 
 
+def check_generated_key() -> None:
+    """The installed server accepts and delivers a message, signed with the key that the package generated."""
+    expect("the packaged server is ready", is_ready)
+    client = boto3.client(
+        "sqs",
+        endpoint_url="http://127.0.0.1:9324",
+        region_name="us-east-1",
+        aws_access_key_id="AKIDHIKYAKU",
+        aws_secret_access_key=SECRET.read_text().strip(),
+    )
+    url = client.create_queue(QueueName="orders")["QueueUrl"]
+    client.send_message(QueueUrl=url, MessageBody="order 1")
+    assert client.receive_message(QueueUrl=url, WaitTimeSeconds=20)["Messages"][0]["Body"] == "order 1"
+    print("ok    the package serves a message with its generated key")
+
+
 def check_debian(binary: str, work: Path) -> None:
-    """Installation and upgrade open the admin port, and keep what an operator has edited."""
+    """An installed package serves messages. An upgrade opens the admin port, and keeps what an operator has edited."""
     for folder in ("/etc", "/usr", "/var/lib", "/var/log"):
         upper, scratch = (tempfile.mkdtemp(dir=work) for _ in range(2))
         Path(upper).chmod(0o755)
@@ -136,6 +154,7 @@ def check_debian(binary: str, work: Path) -> None:
             "the package opens an admin port", lambda: bool(run("env", f"HIKYAKU_ADMIN_TOKEN_FILE={TOKEN}", *status))
         )
         assert b"token" in subprocess.run(status, capture_output=True, check=False).stderr
+        check_generated_key()
 
     for edit in ("", "# edited\n"):
         run("dpkg", "--purge", "hikyaku")
