@@ -190,6 +190,7 @@ fn recovery_failed(error: &RecoveryError) -> Status {
         }
         RecoveryError::NotLost(_)
         | RecoveryError::Silent(_)
+        | RecoveryError::SilentUnlisted(_)
         | RecoveryError::MetadataLost
         | RecoveryError::NothingLeft(_)
         | RecoveryError::NoPlace(_)

@@ -1,6 +1,6 @@
 //! Reports what partitions and the catalogue copy really hold, for comparison with metadata that may be older.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hikyaku_metadata::GroupKey;
@@ -65,17 +65,17 @@ impl ClusterView {
     }
 
     /// Whether a group may still count on a local replica that the metadata does not list. Metadata that was rolled
-    /// back lacks the replicas added since, so the group's leader has to confirm the removal.
-    pub async fn may_still_vote(&self, group: GroupKey, replica: u64) -> bool {
+    /// back lacks the replicas added since, so the group's leader has to confirm the removal. That also holds for a
+    /// learner, from which a forced recovery may continue.
+    pub async fn may_still_be_needed(&self, group: GroupKey, replica: u64) -> bool {
         let GroupKey::Partition(partition) = group else {
             return false;
         };
-        let voters = match self.router.partition(partition) {
-            Some(handle) if !handle.group().voters().contains_key(&replica) => return false,
-            Some(handle) => handle.group().voters(),
-            // A failed replica is closed, and may have been a voter.
-            None => BTreeMap::new(),
-        };
+        // A failed replica is closed, and has no handle.
+        let handle = self.router.partition(partition);
+        let voters = handle
+            .map(|handle| handle.group().voters())
+            .unwrap_or_default();
         let placed = self.catalogue.replicas(group).into_iter();
         let placed = placed.flat_map(|it| it.members.into_values().map(|member| member.node));
         let nodes: BTreeSet<u64> = voters.into_values().chain(placed).collect();

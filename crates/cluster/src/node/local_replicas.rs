@@ -198,8 +198,13 @@ impl LocalReplicas {
         let starts_empty = placed
             .get(&group)
             .is_some_and(|(successor, _)| self.view.empty_replicas.contains(group, *successor));
-        (starts_empty && self.is_closed(group).await)
-            || !self.view.may_still_vote(group, replica).await
+        (starts_empty && (self.is_closed(group).await || self.has_no_entries(group)))
+            || !self.view.may_still_be_needed(group, replica).await
+    }
+
+    fn has_no_entries(&self, group: GroupKey) -> bool {
+        let mut replicas = self.raft.survivors().into_iter().flatten();
+        replicas.any(|replica| replica.group == group_number(group) && replica.last.is_none())
     }
 
     /// Opens the closed replicas that are not given up, or no longer. `false` when one has to be tried again.

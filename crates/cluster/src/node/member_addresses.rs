@@ -56,42 +56,45 @@ impl AddressSearch {
                 let checks = self
                     .contacts
                     .iter()
-                    .map(|contact| self.check_address(contact));
+                    .map(|contact| self.view.meet_members_at(contact, ANSWER_LIMIT));
                 futures_util::future::join_all(checks).await;
             }
             tokio::time::sleep(until_tick(INTERVAL)).await;
         }
     }
+}
 
-    /// Takes the address of the member that answers there, and of those that it knows at other addresses than
-    /// this node.
-    async fn check_address(&self, contact: &str) {
-        let Some(found) = self.view.peers.member_at(contact, ANSWER_LIMIT).await else {
-            return;
+impl ClusterView {
+    /// Takes the address of the member that responds at `contact` within `limit`, and of the members that it knows at
+    /// other addresses than this node does. Returns the ids of that member and of all members that it lists.
+    pub async fn meet_members_at(&self, contact: &str, limit: Duration) -> Vec<u64> {
+        let Some(found) = self.peers.member_at(contact, limit).await else {
+            return Vec::new();
         };
         self.meet(found.node, found.process, contact).await;
-        for member in found.members {
-            let known = self.view.peers.address(member.node);
+        for member in &found.members {
+            let known = self.peers.address(member.node);
             if member.node == found.node || known.as_ref() == Some(&member.address) {
                 continue;
             }
             let process = self
-                .view
                 .peers
                 .process_at(member.node, &member.address, ANSWER_LIMIT);
             if let Some(process) = process.await {
                 self.meet(member.node, process, &member.address).await;
             }
         }
+        let listed = found.members.iter().map(|member| member.node);
+        listed.chain([found.node]).collect()
     }
 
     async fn meet(&self, node: u64, process: u64, address: &str) {
-        if node != self.view.node {
+        if node != self.node {
             let process = Process {
                 id: process,
                 address: address.to_owned(),
             };
-            self.view.peers.met(node, &process).await;
+            self.peers.met(node, &process).await;
         }
     }
 }

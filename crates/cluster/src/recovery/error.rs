@@ -1,6 +1,6 @@
 //! Why a recovery fails.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::{GroupKey, SetNodeStateError};
 use hikyaku_raft::PeerError;
@@ -30,6 +30,12 @@ pub enum RecoveryError {
         "{0}; that node may hold the most complete replica of a group: start it with this release, or declare it lost with `--lost`"
     )]
     Silent(PeerError),
+    /// Nodes that the local catalogue lacks do not respond.
+    #[error(
+        "other nodes list members that this node does not know, and that do not respond; these members may hold the most complete replica of a group: start them, or declare them lost with `{}`",
+        lost_flags(.0)
+    )]
+    SilentUnlisted(BTreeSet<u64>),
     /// All replicas of the metadata are gone.
     #[error(
         "no metadata replica survives; the cluster can only be restored from a backup of its volumes"
@@ -88,6 +94,14 @@ impl RecoveryError {
         }
         failures.pop_first().map_or(Ok(()), |(_, error)| Err(error))
     }
+}
+
+fn lost_flags(nodes: &BTreeSet<u64>) -> String {
+    let flags: Vec<String> = nodes
+        .iter()
+        .map(|node| format!("--lost {node:016x}"))
+        .collect();
+    flags.join(" ")
 }
 
 fn describe_all(failures: &BTreeMap<GroupKey, RecoveryError>) -> String {

@@ -16,6 +16,7 @@ mod error;
 mod outlook;
 mod placement;
 pub mod report;
+mod roster;
 mod survey;
 mod timeouts;
 
@@ -32,8 +33,9 @@ pub use error::RecoveryError;
 use error::blocked_by;
 use outlook::{Copy, Outlook, outlook};
 use report::Rollback;
-use survey::{Survey, storage_members};
-use timeouts::{ANSWER_LIMIT, SETTLE_INTERVAL, SETTLE_LIMIT};
+use roster::Roster;
+use survey::Survey;
+use timeouts::{SETTLE_INTERVAL, SETTLE_LIMIT};
 
 /// Groups that are recovered at once.
 const GROUPS_AT_ONCE: usize = 8;
@@ -91,13 +93,12 @@ impl Node {
         &self,
         order: &RecoveryOrder,
     ) -> Result<Vec<RecoveredGroup>, RecoveryError> {
-        let cluster = self.catalogue().cluster().ok_or(RecoveryError::Unfounded)?;
-        self.check_lost(&cluster, &order.lost).await?;
+        let roster = self.roster(&order.lost).await?;
         let Plan {
             survey,
             mut stuck,
             alone,
-        } = self.plan_and_hold(&cluster, order).await?;
+        } = self.plan_and_hold(&roster, order).await?;
         let recovered = stuck.iter().map(|(group, copy)| RecoveredGroup {
             group: *group,
             from: copy.as_ref().map(|copy| {
@@ -126,6 +127,7 @@ impl Node {
             self.leave_metadata_to(copy, survey.copies(GroupKey::Metadata));
         }
         self.wait_for_metadata().await?;
+        self.wait_for_announcements(&survey.nodes()).await;
         let survey = &survey;
         let lost = &order.lost;
         for (group, copy) in &mut stuck {
@@ -189,32 +191,16 @@ impl Node {
         Ok(recovered)
     }
 
-    /// Fails if a node that was named as lost is unknown or reachable.
-    async fn check_lost(
-        &self,
-        cluster: &ClusterRecord,
-        lost: &BTreeSet<u64>,
-    ) -> Result<(), RecoveryError> {
-        if let Some(node) = lost.iter().find(|node| cluster.node(**node).is_none()) {
-            return Err(RecoveryError::NoSuchNode(*node));
-        }
-        let named = storage_members(cluster).filter(|node| lost.contains(node));
-        let probes = named.map(|node| async move { self.is_there(node).await.then_some(node) });
-        let responses = futures_util::future::join_all(probes).await;
-        let reachable = responses.into_iter().flatten().next();
-        reachable.map_or(Ok(()), |node| Err(RecoveryError::NotLost(node)))
-    }
-
     /// Plans until the stale replicas of all groups in the plan were held before they were examined. A dry run holds none.
     async fn plan_and_hold(
         &self,
-        cluster: &ClusterRecord,
+        roster: &Roster,
         order: &RecoveryOrder,
     ) -> Result<Plan, RecoveryError> {
         let mut held = Vec::new();
         // Each further round holds at least one more group.
         loop {
-            let survey = self.survey_replicas(cluster, &order.lost, &held).await?;
+            let survey = self.survey_replicas(roster, &held).await?;
             let plan = self.plan(survey, order)?;
             let stuck = plan.stuck.iter().map(|(group, _)| group_number(*group));
             let unheld: Vec<u64> = stuck.filter(|group| !held.contains(group)).collect();
@@ -271,10 +257,6 @@ impl Node {
         })
     }
 
-    async fn is_there(&self, node: u64) -> bool {
-        node == self.id() || self.view().peers.is_there(node, ANSWER_LIMIT).await
-    }
-
     /// Makes a replica the only voter of its group.
     async fn continue_alone(
         &self,
@@ -282,9 +264,7 @@ impl Node {
         copy: &Copy,
         survey: &Survey,
     ) -> Result<Option<RecoveredLog>, RecoveryError> {
-        if copy.replica.has_failed || copy.fails_to_open() {
-            self.check_entries_remain(group, copy).await?;
-        }
+        self.check_entries_remain(group, copy).await?;
         let order = ContinueAloneRequest {
             group: group_number(group),
             replica: copy.replica.replica,
@@ -328,6 +308,17 @@ impl Node {
             tokio::time::sleep(SETTLE_INTERVAL).await;
         }
         Ok(())
+    }
+
+    /// Waits until the metadata lists these nodes. A node that the metadata has lost announces itself again. If it does
+    /// not, only the groups that continue from its replicas fail.
+    async fn wait_for_announcements(&self, nodes: &BTreeSet<u64>) {
+        let deadline = Instant::now() + SETTLE_LIMIT;
+        let lists_all =
+            |cluster: ClusterRecord| nodes.iter().all(|node| cluster.node(*node).is_some());
+        while !self.catalogue().cluster().is_some_and(lists_all) && Instant::now() < deadline {
+            tokio::time::sleep(SETTLE_INTERVAL).await;
+        }
     }
 
     /// Makes a new, empty replica the only voter of its group.

@@ -242,8 +242,14 @@ impl Node {
     async fn decommission(&self, nodes: &BTreeSet<u64>) -> Result<(), RecoveryError> {
         for node in nodes {
             let state = NodeState::Decommissioning;
-            self.ask_metadata(SetNodeState { node: *node, state })
-                .await??;
+            match self
+                .ask_metadata(SetNodeState { node: *node, state })
+                .await?
+            {
+                // Metadata that was rolled back lacks the nodes that joined later.
+                Ok(_) | Err(SetNodeStateError::NoSuchNode(_)) => {}
+                Err(error) => return Err(error.into()),
+            }
         }
         Ok(())
     }

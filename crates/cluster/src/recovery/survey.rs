@@ -2,12 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hikyaku_metadata::{ClusterRecord, GroupKey};
-use hikyaku_raft::Survivor;
+use hikyaku_metadata::GroupKey;
+use hikyaku_raft::{PeerError, Survivor};
 use tokio::time::Instant;
 
 use super::error::{RecoveryError, blocked_by};
 use super::outlook::{Copy, discard_superseded};
+use super::roster::Roster;
 use super::timeouts::{ANSWER_LIMIT, SETTLE_INTERVAL, SETTLE_LIMIT};
 use crate::node::Node;
 use crate::state_machines::{group_number, group_with_number};
@@ -25,6 +26,15 @@ impl Survey {
         self.copies.get(&group).map_or(&[], Vec::as_slice)
     }
 
+    /// The nodes that have a replica.
+    pub fn nodes(&self) -> BTreeSet<u64> {
+        self.copies
+            .values()
+            .flatten()
+            .map(|copy| copy.node)
+            .collect()
+    }
+
     /// The highest term that any replica knows, superseded or not. A group has to continue above that term. Otherwise a
     /// later recovery could prefer a superseded replica to the group's new entries.
     pub fn known_term(&self, group: GroupKey) -> u64 {
@@ -40,21 +50,35 @@ impl Survey {
 }
 
 impl Node {
-    /// Queries all storage nodes that are not lost. Each node first holds its stale replicas of the groups `held`.
+    /// Queries all nodes of the roster. Each node first holds its stale replicas of the groups `held`.
     pub(super) async fn survey_replicas(
         &self,
-        cluster: &ClusterRecord,
-        lost: &BTreeSet<u64>,
+        roster: &Roster,
         held: &[u64],
     ) -> Result<Survey, RecoveryError> {
-        let members = storage_members(cluster).filter(|node| !lost.contains(node));
+        let nodes = roster.listed.union(&roster.unlisted);
         let requests =
-            members.map(|node| async move { (node, self.survivors_on(node, held).await) });
+            nodes.map(|&node| async move { (node, self.survivors_on(node, held).await) });
         let mut survey = Survey::default();
+        let mut silent = BTreeSet::new();
         for (node, survivors) in futures_util::future::join_all(requests).await {
-            for replica in survivors? {
-                survey.add(Copy { node, replica });
+            match survivors {
+                Ok(survivors) => {
+                    for replica in survivors {
+                        survey.add(Copy { node, replica });
+                    }
+                }
+                // A node gets an address here only by responding.
+                Err(RecoveryError::Silent(PeerError::Unknown(_)))
+                    if roster.unlisted.contains(&node) =>
+                {
+                    silent.insert(node);
+                }
+                Err(error) => return Err(error),
             }
+        }
+        if !silent.is_empty() {
+            return Err(RecoveryError::SilentUnlisted(silent));
         }
         for (group, copies) in &mut survey.copies {
             let replicas = self.catalogue().replicas(*group);
@@ -64,8 +88,8 @@ impl Node {
         Ok(survey)
     }
 
-    /// Fails if a replica has lost entries since the survey. A release before 0.32.0 deletes a failed replica that the
-    /// recovered metadata does not list, and opens the replica empty when the recovery lists it.
+    /// Fails if a replica has lost entries since the survey. A release before 0.32.1 can delete a replica that the
+    /// recovered metadata does not list, and then opens the replica empty when the recovery lists it.
     pub(super) async fn check_entries_remain(
         &self,
         group: GroupKey,
@@ -115,13 +139,4 @@ impl Node {
             }
         }
     }
-}
-
-/// The nodes that may have replicas.
-pub fn storage_members(cluster: &ClusterRecord) -> impl Iterator<Item = u64> {
-    let members = cluster
-        .nodes
-        .iter()
-        .filter(|record| record.is_member() && record.storage);
-    members.map(|record| record.node)
 }

@@ -48,5 +48,6 @@ mod three_nodes;
 mod time;
 mod two_voters;
 mod undone_receives;
+mod unlisted_nodes;
 mod unlisted_replicas;
 mod waiting_polls;

@@ -27,9 +27,9 @@ use super::support::{
 pub const SETTLE: Duration = Duration::from_secs(20);
 
 pub struct Cluster {
-    wires: Wires,
+    pub wires: Wires,
     pub nodes: BTreeMap<u64, Arc<Node>>,
-    disks: BTreeMap<u64, Arc<SimDisk>>,
+    pub disks: BTreeMap<u64, Arc<SimDisk>>,
 }
 
 impl Cluster {

@@ -215,6 +215,17 @@ pub async fn start_with_raft(
     builder: NodeBuilder,
     observer: Option<Arc<dyn ApplyObserver>>,
 ) -> (Arc<Node>, Arc<RaftNode>) {
+    let (node, raft) = start_without_listener(builder, observer).await;
+    let listening = raft.serve(address(node.id()), Arc::new(NoBootstrap));
+    listening.await.expect("listens");
+    (node, raft)
+}
+
+/// The same, but the node does not listen for peers yet.
+pub async fn start_without_listener(
+    builder: NodeBuilder,
+    observer: Option<Arc<dyn ApplyObserver>>,
+) -> (Arc<Node>, Arc<RaftNode>) {
     let raft = builder.open_replicas().expect("a storage node");
     let parts = NodeParts {
         peers: builder.peers,
@@ -228,8 +239,6 @@ pub async fn start_with_raft(
         observer,
     };
     let node = Node::start(builder.settings, parts).await.expect("starts");
-    let listening = raft.serve(address(node.id()), Arc::new(NoBootstrap));
-    listening.await.expect("listens");
     (node, raft)
 }
 

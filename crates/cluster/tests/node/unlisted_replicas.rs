@@ -1,6 +1,6 @@
 //! A recovery finds the most complete replica of a partition, although the metadata does not list that replica.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
@@ -37,8 +37,34 @@ struct UnlistedReplica {
     lost: BTreeSet<u64>,
 }
 
+/// The role of the remaining replica when the other nodes are lost.
+#[derive(Clone, Copy)]
+enum Progress {
+    Learner,
+    Voter,
+}
+
+/// Waits until one of the nodes has a learner of a queue's partition with the entry `last`, and returns that node.
+async fn first_learner(
+    rafts: &BTreeMap<u64, Arc<RaftNode>>,
+    queue: &QueueRecord,
+    last: Option<(u64, u64)>,
+) -> u64 {
+    for _ in 0..60_000 {
+        for (node, raft) in rafts {
+            let mut replicas = raft.survivors().into_iter().flatten();
+            if replicas.any(|replica| replica.group == group_number(queue) && replica.last >= last)
+            {
+                return *node;
+            }
+        }
+        sleep(Duration::from_millis(1)).await;
+    }
+    panic!("no learner has caught up");
+}
+
 impl UnlistedReplica {
-    async fn new() -> Self {
+    async fn new(progress: Progress) -> Self {
         let mut cluster = Cluster::of(7).await;
         let metadata = cluster.hosts(GroupKey::Metadata);
         let orders = queue(cluster.any(), "orders", false).await;
@@ -57,18 +83,33 @@ impl UnlistedReplica {
         for node in &metadata {
             cluster.set_state(*node, NodeState::Cordoned).await;
         }
-        cluster.set_state(drained, NodeState::Draining).await;
-        let is_drained = |groups: &[BTreeSet<u64>]| !groups.iter().any(|on| on.contains(&drained));
-        wait_until_placed(cluster.any(), "drained", is_drained).await;
-        let mut new_hosts = cluster.hosts(group).into_iter();
-        let replica_node = new_hosts.find(|node| !hosts.contains(node)).expect("found");
-        let replica_raft = cluster.restart_with_raft(replica_node).await;
+        let mut candidates = BTreeMap::new();
+        for node in (1..=7).filter(|node| !metadata.contains(node) && !hosts.contains(node)) {
+            candidates.insert(node, cluster.restart_with_raft(node).await);
+            sleep(SETTLE).await;
+        }
+        let drained_raft = cluster.restart_with_raft(drained).await;
         sleep(SETTLE).await;
         send(cluster.any(), &orders, vec![message(1)]).await;
         sleep(SETTLE).await;
+        let last = local_replica(&drained_raft, &orders).last;
+        cluster.set_state(drained, NodeState::Draining).await;
+        let replica_node = first_learner(&candidates, &orders, last).await;
+        let replica_raft = Arc::clone(&candidates[&replica_node]);
 
         let mut lost: BTreeSet<u64> = metadata.into_iter().chain(hosts).collect();
-        lost.retain(|node| ![metadata_node, drained].contains(node));
+        lost.remove(&metadata_node);
+        match progress {
+            // The nodes must not promote the learner while they stop.
+            Progress::Learner => lost.iter().for_each(|node| cluster.wires.unplug(*node)),
+            Progress::Voter => {
+                let is_drained =
+                    |groups: &[BTreeSet<u64>]| !groups.iter().any(|on| on.contains(&drained));
+                wait_until_placed(cluster.any(), "drained", is_drained).await;
+                sleep(SETTLE).await;
+                lost.remove(&drained);
+            }
+        }
         for node in &lost {
             cluster.stop(*node).await;
         }
@@ -114,7 +155,23 @@ impl UnlistedReplica {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_partition_recovers_from_a_replica_that_the_recovered_metadata_does_not_list() {
-    let unlisted = UnlistedReplica::new().await;
+    let unlisted = UnlistedReplica::new(Progress::Voter).await;
+    unlisted
+        .assert_recovery_keeps_the_message(unlisted.metadata_node)
+        .await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_node_keeps_a_learner_that_the_recovered_metadata_does_not_list() {
+    let unlisted = UnlistedReplica::new(Progress::Learner).await;
+    let learner = local_replica(&unlisted.replica_raft, &unlisted.orders);
+    assert!(
+        !learner
+            .voters
+            .iter()
+            .any(|set| set.contains(&learner.replica)),
+        "{learner:?}"
+    );
     unlisted
         .assert_recovery_keeps_the_message(unlisted.metadata_node)
         .await;
@@ -122,7 +179,7 @@ async fn a_partition_recovers_from_a_replica_that_the_recovered_metadata_does_no
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_recovery_considers_a_failed_replica_that_its_catalogue_does_not_list() {
-    let unlisted = UnlistedReplica::new().await;
+    let unlisted = UnlistedReplica::new(Progress::Voter).await;
     unlisted.fail_replica().await;
     unlisted
         .assert_recovery_keeps_the_message(unlisted.metadata_node)
@@ -132,7 +189,7 @@ async fn a_recovery_considers_a_failed_replica_that_its_catalogue_does_not_list(
 /// The catalogue of the replica's own node lists the replica until the metadata is recovered.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_node_keeps_a_failed_replica_that_the_recovered_metadata_does_not_list() {
-    let unlisted = UnlistedReplica::new().await;
+    let unlisted = UnlistedReplica::new(Progress::Voter).await;
     unlisted.fail_replica().await;
     unlisted
         .assert_recovery_keeps_the_message(unlisted.replica_node)
@@ -142,7 +199,7 @@ async fn a_node_keeps_a_failed_replica_that_the_recovered_metadata_does_not_list
 /// A node with a release before 0.32.0 deletes the replica, and opens it empty under the same id.
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_recovery_does_not_continue_from_a_replica_that_was_deleted_meanwhile() {
-    let unlisted = UnlistedReplica::new().await;
+    let unlisted = UnlistedReplica::new(Progress::Voter).await;
     unlisted.fail_replica().await;
     let node = &unlisted.cluster.nodes[&unlisted.replica_node];
     let order = unlisted.order();

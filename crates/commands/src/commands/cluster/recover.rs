@@ -33,8 +33,7 @@ impl Recover {
     pub async fn run(self, args: &ConnectionArgs) -> anyhow::Result<()> {
         let mut connection = Connection::open(args).await?;
         let nodes = connection.survey().await?.nodes;
-        let lost = self.lost.iter().map(|meant| names::find(&nodes, meant));
-        let lost = lost.map(|node| node.map(|node| node.node));
+        let lost = self.lost.iter().map(|meant| lost_node(&nodes, meant));
         let mut request = wire::RecoverRequest {
             lost: lost.collect::<anyhow::Result<_>>()?,
             start_empty: self.start_empty,
@@ -68,6 +67,14 @@ impl Recover {
             note(text.trim_end());
         }
         Ok(())
+    }
+}
+
+/// The id of a lost node. A whole id need not be in the list, because the list may be older than the node.
+fn lost_node(nodes: &[wire::Node], meant: &str) -> anyhow::Result<u64> {
+    match u64::from_str_radix(meant, 16) {
+        Ok(node) if names::id(node).eq_ignore_ascii_case(meant) => Ok(node),
+        Ok(_) | Err(_) => Ok(names::find(nodes, meant)?.node),
     }
 }
 
@@ -188,6 +195,19 @@ fn in_json(group: &wire::RecoveredGroup) -> Value {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_a_whole_id_names_a_lost_node_that_the_list_lacks() {
+        let listed = [wire::Node {
+            node: 0xab00_0000_0000_0001,
+            ..wire::Node::default()
+        }];
+        assert_eq!(lost_node(&listed, "ab").unwrap(), listed[0].node);
+        assert_eq!(lost_node(&listed, "00000000000000CD").unwrap(), 0xcd);
+        for partial in ["cd", "+0000000000000cd"] {
+            assert!(lost_node(&listed, partial).is_err(), "{partial}");
+        }
+    }
 
     #[test]
     fn a_rollback_is_reported_with_its_time_and_records() {
