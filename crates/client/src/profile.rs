@@ -384,9 +384,9 @@ impl Profile {
         Ok(profile)
     }
 
-    /// The default profile of a `config` file with this text.
-    #[cfg(test)]
-    pub(crate) fn of_config(text: &str) -> Self {
+    /// The default profile of a `config` file with this text, for tests and the fuzzer.
+    #[doc(hidden)]
+    pub fn of_config(text: &str) -> Self {
         Self::of_files(
             "default",
             &ProfileFile::with_text(text),

@@ -55,7 +55,7 @@ impl ProfileFile {
         }
     }
 
-    #[cfg(test)]
+    /// A file named `config` with this text.
     pub fn with_text(text: &str) -> Self {
         Self {
             path: "config".to_owned(),

@@ -16,6 +16,7 @@ mod metadata_topics;
 mod names;
 mod policies;
 mod postgres;
+mod profile_files;
 mod publications;
 mod queue;
 mod queue_handover;
@@ -31,6 +32,7 @@ mod sigv4;
 mod snapshots;
 mod sns_corpus;
 mod sns_requests;
+mod trace_headers;
 mod usage;
 mod web_identity;
 mod wire;
@@ -57,6 +59,7 @@ pub const TARGETS: &[Target] = &[
     web_identity::SESSION_STATES,
     names::NAMES,
     policies::POLICIES,
+    trace_headers::HEADERS,
     handles::RECEIPT_HANDLES,
     handles::STORED_MESSAGES,
     publications::STORED,
@@ -75,4 +78,5 @@ pub const TARGETS: &[Target] = &[
     handler_responses::RESPONSES,
     postgres::CONNECTIONS,
     service_urls::URLS,
+    profile_files::CONFIG,
 ];
