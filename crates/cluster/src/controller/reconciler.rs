@@ -2,9 +2,9 @@
 //!
 //! Every metadata replica compares once after it is opened, which opens its queue id fence, and the leader again in
 //! each term. Normally they find nothing. After a forced recovery or a restore from disk images the leader registers
-//! unknown replicas, raises descriptor versions, and goes through the lost queue ids in order: a queue that some node's
-//! catalogue copy knows returns to its owner, other slices go to the tenant `lost-and-found`, and the remaining ids are
-//! skipped. All of it follows from replicated state, so a new leader starts over.
+//! unknown replicas, gives up removed replicas, raises descriptor versions, and goes through the lost queue ids in
+//! order: a queue that some node's catalogue copy knows returns to its owner, other slices go to the tenant `lost-and-
+//! found`, and the remaining ids are skipped. All of it follows from replicated state, so a new leader starts over.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,8 +13,8 @@ use std::time::Duration;
 use futures_util::future::join_all;
 use hikyaku_backoff::Backoff;
 use hikyaku_metadata::{
-    Command, GroupKey, LOST_AND_FOUND, Metadata, QueueRecord, ReplicaId, Role, TenantId,
-    next_recovery_step,
+    Command, GroupKey, LOST_AND_FOUND, Metadata, QueueRecord, ReplicaDamaged, ReplicaId, Replicas,
+    Role, TenantId, next_recovery_step,
 };
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{Descriptor, PartitionId, QueueId, QueueState};
@@ -156,7 +156,12 @@ impl Reconciler {
                 }
             }
             findings.listed.insert(partition);
-            if !leads || self.register(partition, version, &voters).await.is_some() {
+            if !leads
+                || self
+                    .correct_placement(partition, version, &voters)
+                    .await
+                    .is_some()
+            {
                 findings.placed.insert(partition);
             }
         }
@@ -190,17 +195,16 @@ impl Reconciler {
         }
     }
 
-    /// Registers one voter that the metadata does not list. `Some` when there was none. `version` is that of the
-    /// placement before the voters were read.
-    async fn register(
+    /// Corrects one difference between a partition's voters and the metadata. `Some` when there was none. `version` is
+    /// that of the placement before the voters were read.
+    async fn correct_placement(
         &self,
         partition: PartitionId,
         version: Option<u64>,
         voters: &[wire::Placed],
     ) -> Option<()> {
         let group = GroupKey::Partition(partition);
-        let placement = || self.read(|it| it.replicas(group).cloned());
-        let members = placement()?.members;
+        let replicas = self.read(|metadata| metadata.replicas(group).cloned())?;
         let is_leaving = |node| {
             let takes = self.read(|it| Some(it.cluster()?.node(node)?.takes_replicas()));
             takes == Some(false)
@@ -208,23 +212,39 @@ impl Reconciler {
         // The metadata cannot have lost a replica from the bootstrap. It has removed the replica, whose node would now
         // open it empty under the id of a voter.
         let is_from_bootstrap = |id| self.read(|metadata| metadata.is_bootstrap_replica(id));
-        let mut voters = voters.iter().map(|it| (ReplicaId(it.replica), it.node));
-        let unknown = voters.find(|(id, node)| {
-            !members.contains_key(id) && !is_leaving(*node) && !is_from_bootstrap(*id)
-        });
-        let Some((replica, node)) = unknown else {
+        let unknown: Vec<(ReplicaId, u64)> = voters
+            .iter()
+            .map(|voter| (ReplicaId(voter.replica), voter.node))
+            .filter(|(id, node)| {
+                !replicas.members.contains_key(id) && !is_leaving(*node) && !is_from_bootstrap(*id)
+            })
+            .collect();
+        let removed = removed_voter(&replicas, voters);
+        if unknown.is_empty() && removed.is_none() {
             return Some(());
-        };
+        }
         self.view.control.barrier_here().await.ok()?;
-        // A node that the metadata lost announces itself again.
-        let has_joined = self.read(|it| it.cluster().is_some_and(|it| it.node(node).is_some()));
-        (has_joined && self.placement_version(partition) == version).then_some(())?;
+        (self.placement_version(partition) == version).then_some(())?;
+        // A node that the metadata lost announces itself again, unless the node is lost too.
+        let has_joined = |node| self.read(|metadata| metadata.node(node).is_some());
+        if let Some(voter) = unknown.into_iter().find(|(_, node)| has_joined(*node)) {
+            self.register(group, voter).await;
+        } else if let Some(replica) = removed {
+            tracing::warn!(%group, %replica, "replacing a listed replica that its group has removed");
+            let damaged = Command::ReplicaDamaged(ReplicaDamaged { group, replica });
+            self.execute(vec![damaged]).await;
+        }
+        None
+    }
+
+    /// Lists a voter that the metadata had lost. `None` if a step has failed.
+    async fn register(&self, group: GroupKey, (replica, node): (ReplicaId, u64)) -> Option<()> {
         loop {
-            let replicas = placement()?;
+            let replicas = self.read(|metadata| metadata.replicas(group).cloned())?;
             let role = replicas.members.get(&replica).map(|it| it.role);
             if role.is_some_and(|role| role != Role::Joining) {
                 tracing::warn!(%group, %replica, "registered a replica that the metadata had lost");
-                return None;
+                return Some(());
             }
             let step = next_recovery_step(group, &replicas, (replica, node))?;
             self.execute(vec![step]).await?;
@@ -379,6 +399,17 @@ impl Reconciler {
     fn read<R>(&self, read: impl FnOnce(&Metadata) -> R) -> R {
         self.group.with_machine(|machine| read(&machine.0))
     }
+}
+
+/// A listed voter that is not among the group's `voters`, if no move is going to change them.
+///
+/// Giving up that replica reduces the group to its listed voters, so these must be a majority of the group.
+fn removed_voter(replicas: &Replicas, voters: &[wire::Placed]) -> Option<ReplicaId> {
+    let is_voter = |id: &ReplicaId| voters.iter().any(|voter| voter.replica == id.0);
+    let (kept, removed): (Vec<ReplicaId>, Vec<ReplicaId>) =
+        replicas.members.keys().copied().partition(is_voter);
+    let may_replace = !replicas.is_moving() && 2 * kept.len() > voters.len();
+    removed.first().copied().filter(|_| may_replace)
 }
 
 impl Drop for Reconciler {
