@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use futures_util::StreamExt;
+use futures_util::stream::FuturesUnordered;
 use hikyaku_metadata::GroupKey;
 use hikyaku_proto::node as wire;
 use hikyaku_queue::{PartitionId, QueueId};
@@ -79,11 +81,12 @@ impl ClusterView {
         let placed = self.catalogue.replicas(group).into_iter();
         let placed = placed.flat_map(|it| it.members.into_values().map(|member| member.node));
         let nodes: BTreeSet<u64> = voters.into_values().chain(placed).collect();
-        let requests = nodes
+        let mut responses: FuturesUnordered<_> = nodes
             .into_iter()
-            .map(|node| self.inventory(node, partition, QueueId(u64::MAX)));
+            .map(|node| self.inventory(node, partition, QueueId(u64::MAX)))
+            .collect();
         let mut all_can_confirm = true;
-        for response in futures_util::future::join_all(requests).await {
+        while let Some(response) = responses.next().await {
             match response {
                 Ok(it) if it.leads => return it.voters.iter().any(|it| it.replica == replica),
                 Err(PeerError::Unsupported(_)) => all_can_confirm = false,

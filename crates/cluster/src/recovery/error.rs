@@ -32,7 +32,7 @@ pub enum RecoveryError {
     Silent(PeerError),
     /// Nodes that the local catalogue lacks do not respond.
     #[error(
-        "other nodes list members that this node does not know, and that do not respond; these members may hold the most complete replica of a group: start them, or declare them lost with `{}`",
+        "nodes that this node's copy of the metadata lacks do not respond; they may hold the most complete replica of a group: start them, or declare them lost with `{}`",
         lost_flags(.0)
     )]
     SilentUnlisted(BTreeSet<u64>),

@@ -33,7 +33,6 @@ pub use error::RecoveryError;
 use error::blocked_by;
 use outlook::{Copy, Outlook, outlook};
 use report::Rollback;
-use roster::Roster;
 use survey::Survey;
 use timeouts::{SETTLE_INTERVAL, SETTLE_LIMIT};
 
@@ -194,7 +193,7 @@ impl Node {
     /// Plans until the stale replicas of all groups in the plan were held before they were examined. A dry run holds none.
     async fn plan_and_hold(
         &self,
-        roster: &Roster,
+        roster: &BTreeSet<u64>,
         order: &RecoveryOrder,
     ) -> Result<Plan, RecoveryError> {
         let mut held = Vec::new();

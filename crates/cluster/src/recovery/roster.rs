@@ -11,17 +11,13 @@ use super::error::RecoveryError;
 use super::timeouts::ANSWER_LIMIT;
 use crate::node::Node;
 
-/// The nodes that may have replicas, and are not lost.
-pub struct Roster {
-    /// The storage nodes that the local catalogue lists.
-    pub listed: BTreeSet<u64>,
-    /// The nodes that the local catalogue lacks.
-    pub unlisted: BTreeSet<u64>,
-}
-
 impl Node {
-    /// Fails if a node that was named as lost is reachable, or if no reachable node knows it.
-    pub(super) async fn roster(&self, lost: &BTreeSet<u64>) -> Result<Roster, RecoveryError> {
+    /// The nodes that may have replicas, and are not lost. Fails if a node that was named as lost is reachable or unknown,
+    /// or if a node that the local catalogue lacks is neither reachable nor named as lost.
+    pub(super) async fn roster(
+        &self,
+        lost: &BTreeSet<u64>,
+    ) -> Result<BTreeSet<u64>, RecoveryError> {
         let cluster = self.catalogue().cluster().ok_or(RecoveryError::Unfounded)?;
         let unlisted = self.unlisted_nodes(&cluster, lost).await;
         let is_known = |node: u64| cluster.node(node).is_some() || unlisted.contains(&node);
@@ -33,18 +29,23 @@ impl Node {
             .filter(|record| record.is_member() && record.storage)
             .map(|record| record.node)
             .collect();
-        let named = listed.union(&unlisted).filter(|node| lost.contains(node));
-        let probes = named.map(|&node| async move { self.is_there(node).await.then_some(node) });
-        if let Some(reachable) = join_all(probes).await.into_iter().flatten().next() {
-            return Err(RecoveryError::NotLost(reachable));
+        let nodes = &listed | &unlisted;
+        let probed = &(&nodes & lost) | &unlisted;
+        let probes = probed
+            .into_iter()
+            .map(|node| async move { self.is_there(node).await.then_some(node) });
+        let reachable: BTreeSet<u64> = join_all(probes).await.into_iter().flatten().collect();
+        if let Some(node) = reachable.intersection(lost).next() {
+            return Err(RecoveryError::NotLost(*node));
         }
-        Ok(Roster {
-            listed: &listed - lost,
-            unlisted: &unlisted - lost,
-        })
+        let silent = &(&unlisted - lost) - &reachable;
+        if !silent.is_empty() {
+            return Err(RecoveryError::SilentUnlisted(silent));
+        }
+        Ok(&nodes - lost)
     }
 
-    /// The members that a reachable node knows, and that `cluster` lacks.
+    /// The members that `cluster` lacks, but that this node has met or that a reachable node lists.
     async fn unlisted_nodes(&self, cluster: &ClusterRecord, lost: &BTreeSet<u64>) -> BTreeSet<u64> {
         let view = self.view();
         let mut members = BTreeSet::from_iter(self.raft().map(|_| self.id()));
@@ -54,6 +55,7 @@ impl Node {
             let mut nodes = view.peers.nodes();
             nodes.retain(|node| visited.insert(*node));
             if nodes.is_empty() {
+                members.extend(view.peers.nodes());
                 members.retain(|node| cluster.node(*node).is_none());
                 return members;
             }

@@ -3,12 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::GroupKey;
-use hikyaku_raft::{PeerError, Survivor};
+use hikyaku_raft::Survivor;
 use tokio::time::Instant;
 
 use super::error::{RecoveryError, blocked_by};
 use super::outlook::{Copy, discard_superseded};
-use super::roster::Roster;
 use super::timeouts::{ANSWER_LIMIT, SETTLE_INTERVAL, SETTLE_LIMIT};
 use crate::node::Node;
 use crate::state_machines::{group_number, group_with_number};
@@ -53,32 +52,17 @@ impl Node {
     /// Queries all nodes of the roster. Each node first holds its stale replicas of the groups `held`.
     pub(super) async fn survey_replicas(
         &self,
-        roster: &Roster,
+        roster: &BTreeSet<u64>,
         held: &[u64],
     ) -> Result<Survey, RecoveryError> {
-        let nodes = roster.listed.union(&roster.unlisted);
-        let requests =
-            nodes.map(|&node| async move { (node, self.survivors_on(node, held).await) });
+        let requests = roster
+            .iter()
+            .map(|&node| async move { (node, self.survivors_on(node, held).await) });
         let mut survey = Survey::default();
-        let mut silent = BTreeSet::new();
         for (node, survivors) in futures_util::future::join_all(requests).await {
-            match survivors {
-                Ok(survivors) => {
-                    for replica in survivors {
-                        survey.add(Copy { node, replica });
-                    }
-                }
-                // A node gets an address here only by responding.
-                Err(RecoveryError::Silent(PeerError::Unknown(_)))
-                    if roster.unlisted.contains(&node) =>
-                {
-                    silent.insert(node);
-                }
-                Err(error) => return Err(error),
+            for replica in survivors? {
+                survey.add(Copy { node, replica });
             }
-        }
-        if !silent.is_empty() {
-            return Err(RecoveryError::SilentUnlisted(silent));
         }
         for (group, copies) in &mut survey.copies {
             let replicas = self.catalogue().replicas(*group);

@@ -5,16 +5,18 @@ use std::sync::{Arc, Weak};
 
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{Node, RecoveryError, RecoveryOrder};
-use hikyaku_metadata::{GroupKey, NodeState, QueueRecord};
+use hikyaku_metadata::{GroupKey, NodeState, QueueRecord, ReplicaId, StartMove};
 use hikyaku_proto::founding;
+use hikyaku_queue::PartitionId;
 use hikyaku_raft::FoundingCalls;
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::{NodeBuilder, address};
 use tokio::time::sleep;
 
-use super::membership::{wait_until_placed, wait_until_replicated};
+use super::membership::{wait_until_on, wait_until_placed, wait_until_replicated};
+use super::recovery::order;
 use super::rollback::{Cluster, SETTLE};
-use super::support::{Expect, bodies, message, queue, send, start_without_listener, up_to};
+use super::support::{Expect, bodies, hosted, message, queue, send, start_without_listener, up_to};
 
 /// Joins late, and gets the replica that outlives the others.
 const LATE_SURVIVOR: u64 = 8;
@@ -67,6 +69,8 @@ struct UnlistedNode {
     /// Has one message.
     orders: Arc<QueueRecord>,
     metadata_node: u64,
+    /// Has no replica left, and lists the late nodes.
+    drained: u64,
     lost: BTreeSet<u64>,
 }
 
@@ -119,6 +123,7 @@ impl UnlistedNode {
             cluster,
             orders,
             metadata_node,
+            drained,
             lost,
         }
     }
@@ -170,4 +175,90 @@ async fn a_silent_node_that_only_another_node_lists_must_be_declared_lost() {
     assert!(matches!(error, RecoveryError::SilentUnlisted(_)), "{error}");
     let advice = "--lost 0000000000000008 --lost 0000000000000009";
     assert!(error.to_string().contains(advice), "{error}");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_node_that_the_coordinator_has_met_must_respond_although_no_other_node_lists_it() {
+    let mut unlisted = UnlistedNode::new().await;
+    let mut order = unlisted.order();
+    let node = Arc::clone(&unlisted.cluster.nodes[&unlisted.metadata_node]);
+    let dry_run = RecoveryOrder {
+        plan_only: true,
+        ..order.clone()
+    };
+    node.recover(&dry_run).await.expect("planned");
+    unlisted.cluster.stop(LATE_SURVIVOR).await;
+    // Without its member list from now on.
+    unlisted.cluster.restart_with_raft(unlisted.drained).await;
+    order.lost.remove(&LATE_LOST);
+
+    let error = node.recover(&order).await.expect_err("a node is silent");
+
+    assert!(matches!(error, RecoveryError::SilentUnlisted(_)), "{error}");
+    assert!(
+        error.to_string().contains("--lost 0000000000000008"),
+        "{error}"
+    );
+}
+
+/// Moves the replicas of a partition to late nodes while node 1 is down, and recovers the metadata from node 1. The
+/// partition keeps its quorum on nodes 5 and 6, and has to end on these nodes and node 1.
+async fn assert_partition_with_quorum_is_repaired(moves: &[(u64, u64)]) {
+    let partition = PartitionId(0);
+    let group = GroupKey::Partition(partition);
+    let mut cluster = Cluster::of(3).await;
+    let image = cluster.stop(1).await;
+    sleep(SETTLE).await;
+    for node in 1..=3 {
+        cluster.set_state(node, NodeState::Cordoned).await;
+    }
+    for node in 4..=6 {
+        cluster.start(node, SimDisk::new(node)).await;
+    }
+    sleep(SETTLE).await;
+    for &(from, to) in moves {
+        let version = cluster
+            .any()
+            .catalogue()
+            .replicas(group)
+            .expect("placed")
+            .version;
+        let start = StartMove {
+            group,
+            version,
+            add: Some((ReplicaId(1_000 + to), to)),
+            remove: Some(ReplicaId(from)),
+        };
+        let reply = cluster.any().control().execute(start).await;
+        reply.expect("executed").expect("started");
+        sleep(SETTLE).await;
+    }
+    for node in 2..=4 {
+        cluster.stop(node).await;
+    }
+    cluster.start(1, image).await;
+    sleep(SETTLE).await;
+
+    let node = &cluster.nodes[&5];
+    let recovered = node.recover(&order(&[2, 3, 4])).await.expect("recovered");
+
+    assert!(recovered.iter().all(|recovered| recovered.group != group));
+    wait_until_on(node, [1, 5, 6]).await;
+    sleep(SETTLE).await;
+    let voters = hosted(node, partition).group().voters();
+    assert_eq!(
+        BTreeSet::from_iter(voters.into_values()),
+        BTreeSet::from([1, 5, 6])
+    );
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn voters_are_registered_although_an_earlier_voter_is_on_a_lost_node_that_the_metadata_lacks()
+{
+    assert_partition_with_quorum_is_repaired(&[(1, 4), (2, 5), (3, 6)]).await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_listed_voter_that_its_partition_has_removed_is_replaced() {
+    assert_partition_with_quorum_is_repaired(&[(1, 5), (2, 6)]).await;
 }
