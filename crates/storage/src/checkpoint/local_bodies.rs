@@ -14,7 +14,7 @@ use crate::types::{BodyName, GroupId, LogId};
 /// The bodies of a group that an install may rely on.
 pub(super) struct LocalBodies {
     group: GroupId,
-    /// What reclaim had to keep when the install began. A running compaction may drop anything else.
+    /// What reclaim has had to keep since the install began. A running compaction may drop anything else.
     kept: Policy,
     /// The entry that was looked up last.
     entry: Option<LogId>,
@@ -25,18 +25,9 @@ pub(super) struct LocalBodies {
 impl LocalBodies {
     /// `floor` is the group's floor when the install began. Blocks.
     pub(super) fn new(shared: &Shared, group: GroupId, floor: Floor) -> Self {
-        let kept = match (policy(shared, group, Some(floor)), floor) {
-            // The checkpoint is unreadable, so only the entries above the floor are certain to stay.
-            (Policy::Keep, Some((floor, _))) => Policy::KeepLive {
-                floor,
-                live: LiveSet::default(),
-                leaders: Vec::new(),
-            },
-            (kept, _) => kept,
-        };
         Self {
             group,
-            kept,
+            kept: kept_since(shared, group, floor),
             entry: None,
             copies: Vec::new(),
         }
@@ -60,4 +51,33 @@ impl LocalBodies {
         }
         body_of(&self.copies, ordinal).is_ok_and(|stored| stored == body)
     }
+}
+
+/// What every compaction keeps that has used `floor`, or a later floor of the group. Blocks.
+///
+/// Newer checkpoints may have replaced the checkpoint of `floor`. A later floor then serves as well, because a body that
+/// is live in a newer checkpoint was live in the older checkpoint too.
+fn kept_since(shared: &Shared, group: GroupId, mut floor: Floor) -> Policy {
+    while let Some((index, checkpoint)) = floor {
+        let kept = policy(shared, group, Some(floor));
+        if !matches!(kept, Policy::Keep) {
+            return kept;
+        }
+        floor = current_floor(shared, group).filter(|(current_index, current_checkpoint)| {
+            *current_index >= index && current_checkpoint.index > checkpoint.index
+        });
+        if floor.is_none() {
+            // No checkpoint is readable, so only the entries above the floor are certain to stay.
+            return Policy::KeepLive {
+                floor: index,
+                live: LiveSet::default(),
+                leaders: Vec::new(),
+            };
+        }
+    }
+    Policy::Keep
+}
+
+fn current_floor(shared: &Shared, group: GroupId) -> Floor {
+    shared.state().groups.get(&group)?.checkpointed_floor()
 }

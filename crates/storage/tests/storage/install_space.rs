@@ -87,6 +87,26 @@ fn bodies_that_the_replica_has_take_no_space() {
 }
 
 #[test]
+fn bodies_take_no_space_after_newer_checkpoints_have_replaced_the_oldest() {
+    let sim = with_backlog();
+    let mut install = sim.group().begin_install();
+    for index in LOCAL.end..LOCAL.end + 2 {
+        assert!(sim.append(GROUP, vec![entry(1, index, &[])]));
+        let newer = checkpoint(id(1, index), &names(LOCAL));
+        sim.group().write_checkpoint(newer).unwrap();
+    }
+    assert!(sim.purge(GROUP, id(1, LOCAL.end)));
+    sim.log.reclaim();
+    leave_little_space(&sim);
+    add(&mut install, LOCAL).unwrap();
+    let received = checkpoint(id(1, 30), &names(LOCAL));
+    install.finish(received).unwrap();
+    let sim = open(sim.disk.crash(CrashKind::PowerCut));
+    sim.log.reclaim();
+    assert_bodies(&sim, LOCAL);
+}
+
+#[test]
 fn corrupted_and_different_bodies_are_replaced() {
     let sim = with_backlog();
     corrupt_first_body(&sim);
