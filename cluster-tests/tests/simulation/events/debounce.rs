@@ -27,6 +27,7 @@ pub async fn run(mut client: Client, series: usize, mut rng: StdRng) -> Vec<Expe
             .await
             .ok()
             .map(|_| client.now());
+        println!("{began:?} {label}: acknowledged at {acknowledged:?}");
         if let Some(previous) = expected.last_mut()
             && previous.acknowledged.is_some_and(|sent| {
                 began < sent.max(client.slept.counted_from()) + QUIET_PERIOD + TOLERANCE
