@@ -90,7 +90,7 @@ impl Install {
         };
         let local_bodies = self
             .local_bodies
-            .get_or_insert_with(|| LocalBodies::new(shared, self.group, self.floor));
+            .get_or_insert_with(|| LocalBodies::new(self.group, self.floor));
         if local_bodies.contains(shared, (entry, ordinal), &body) {
             return Ok(());
         }

@@ -3,7 +3,6 @@
 //! An equal name proves too little: the local copy may be corrupted, or belong to a history that has diverged. So the
 //! local copy is read from the disk and compared with the sender's bytes.
 
-use crate::checkpoint::live_bodies::LiveSet;
 use crate::log::shared::Shared;
 use crate::read::copies::Copy;
 use crate::read::reader::body_of;
@@ -14,8 +13,13 @@ use crate::types::{BodyName, GroupId, LogId};
 /// The bodies of a group that an install may rely on.
 pub(super) struct LocalBodies {
     group: GroupId,
+    /// The group's floor when the install began.
+    floor: Floor,
     /// What reclaim has had to keep since the install began. A running compaction may drop anything else.
-    kept: Policy,
+    /// `None` until a checkpoint has been read.
+    kept: Option<Policy>,
+    /// How many bodies were looked up while `kept` was `None`.
+    lookups_without_checkpoint: u64,
     /// The entry that was looked up last.
     entry: Option<LogId>,
     /// The copies of that entry.
@@ -23,11 +27,13 @@ pub(super) struct LocalBodies {
 }
 
 impl LocalBodies {
-    /// `floor` is the group's floor when the install began. Blocks.
-    pub(super) fn new(shared: &Shared, group: GroupId, floor: Floor) -> Self {
+    /// `floor` is the group's floor when the install began.
+    pub(super) fn new(group: GroupId, floor: Floor) -> Self {
         Self {
             group,
-            kept: kept_since(shared, group, floor),
+            floor,
+            kept: None,
+            lookups_without_checkpoint: 0,
             entry: None,
             copies: Vec::new(),
         }
@@ -40,7 +46,7 @@ impl LocalBodies {
         (entry, ordinal): BodyName,
         body: &[u8],
     ) -> bool {
-        if !self.kept.keeps_body(entry, ordinal) {
+        if !self.is_kept(shared, (entry, ordinal)) {
             return false;
         }
         if self.entry != Some(entry) {
@@ -51,33 +57,43 @@ impl LocalBodies {
         }
         body_of(&self.copies, ordinal).is_ok_and(|stored| stored == body)
     }
+
+    /// Whether no compaction can drop the body. Blocks.
+    fn is_kept(&mut self, shared: &Shared, (entry, ordinal): BodyName) -> bool {
+        if self.kept.is_none() {
+            // A read error may pass. The reads get rarer, so that a lasting error neither slows the install nor floods the log.
+            self.lookups_without_checkpoint += 1;
+            if self.lookups_without_checkpoint.is_power_of_two() {
+                self.kept = kept_since(shared, self.group, self.floor);
+            }
+        }
+        match &self.kept {
+            Some(kept) => kept.keeps_body(entry, ordinal),
+            // Only the entries above the floor are certain to stay.
+            None => self.floor.is_none_or(|(index, _)| entry.index > index),
+        }
+    }
 }
 
-/// What every compaction keeps that has used `floor`, or a later floor of the group. Blocks.
+/// What every compaction keeps that has used `floor`, or a later floor of the group. `None` if no such checkpoint is
+/// readable. Blocks.
 ///
 /// Newer checkpoints may have replaced the checkpoint of `floor`. A later floor then serves as well, because a body that
 /// is live in a newer checkpoint was live in the older checkpoint too.
-fn kept_since(shared: &Shared, group: GroupId, mut floor: Floor) -> Policy {
-    while let Some((index, checkpoint)) = floor {
-        let kept = policy(shared, group, Some(floor));
+fn kept_since(shared: &Shared, group: GroupId, floor: Floor) -> Option<Policy> {
+    let Some((mut index, mut checkpoint)) = floor else {
+        return Some(Policy::Keep);
+    };
+    loop {
+        let kept = policy(shared, group, Some(Some((index, checkpoint))));
         if !matches!(kept, Policy::Keep) {
-            return kept;
+            return Some(kept);
         }
-        floor = current_floor(shared, group).filter(|(current_index, current_checkpoint)| {
-            *current_index >= index && current_checkpoint.index > checkpoint.index
-        });
-        if floor.is_none() {
-            // No checkpoint is readable, so only the entries above the floor are certain to stay.
-            return Policy::KeepLive {
-                floor: index,
-                live: LiveSet::default(),
-                leaders: Vec::new(),
-            };
+        let current = shared.state().groups.get(&group)?.checkpointed_floor()?;
+        let (current_index, current_checkpoint) = current;
+        if current_index < index || current_checkpoint.index <= checkpoint.index {
+            return None;
         }
+        (index, checkpoint) = current;
     }
-    Policy::Keep
-}
-
-fn current_floor(shared: &Shared, group: GroupId) -> Floor {
-    shared.state().groups.get(&group)?.checkpointed_floor()
 }

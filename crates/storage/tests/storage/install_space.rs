@@ -107,6 +107,22 @@ fn bodies_take_no_space_after_newer_checkpoints_have_replaced_the_oldest() {
 }
 
 #[test]
+fn bodies_take_no_space_after_a_read_error_of_the_checkpoint() {
+    let sim = with_backlog();
+    leave_little_space(&sim);
+    let mut install = sim.group().begin_install();
+    sim.disk.inject(Fault {
+        operation: Operation::Read,
+        after: 0,
+        error: std::io::ErrorKind::Other,
+    });
+    add(&mut install, 0..22).unwrap();
+    install.finish(snapshot(0..22)).unwrap();
+    sim.log.reclaim();
+    assert_bodies(&sim, 0..22);
+}
+
+#[test]
 fn corrupted_and_different_bodies_are_replaced() {
     let sim = with_backlog();
     corrupt_first_body(&sim);
