@@ -262,7 +262,7 @@ impl Place {
                     return false;
                 };
                 let by = Duration::from_millis(self.rng.random_range(0..LONGEST_SLEEP_MS));
-                self.slept.add(by);
+                self.slept.add_during_faults(now, by);
                 recorder.sleep(by);
             }
             Change::Begins(Fault::FullDisk) => {

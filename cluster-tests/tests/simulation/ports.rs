@@ -100,6 +100,15 @@ impl Slept {
         *self.total.lock().unwrap_or_else(PoisonError::into_inner) += by;
     }
 
+    /// Like [`Slept::add`]. A Raft group whose timers are paused `now` still has them paused after the sleep.
+    pub fn add_during_faults(&self, now: Duration, by: Duration) {
+        let paused_until = self.counted_from();
+        if now < paused_until {
+            self.set_apparent_outage(paused_until + by);
+        }
+        self.add(by);
+    }
+
     /// Records that the machines seem to have been off for long. Log time does not count such an outage, so it may
     /// have stood still at any time before `until`.
     pub fn set_apparent_outage(&self, until: Duration) {

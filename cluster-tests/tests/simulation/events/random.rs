@@ -133,12 +133,7 @@ async fn produce(client: &Client, seed: u64) -> Vec<Expectation> {
     });
     let sleep_machines = async {
         sleep(SLEEP_AFTER).await;
-        // A Raft group that has stopped during a hold is still stopped after the sleep, and does not count the sleep.
-        let paused_until = client.slept.counted_from();
-        if client.now() < paused_until {
-            client.slept.set_apparent_outage(paused_until + SLEEP);
-        }
-        client.slept.add(SLEEP);
+        client.slept.add_during_faults(client.now(), SLEEP);
     };
     let (schedules, series, events, ()) = join4(
         join_all(schedules),
