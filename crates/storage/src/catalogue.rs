@@ -5,10 +5,13 @@
 //!
 //! sled 0.34's `flush` uses `sync_file_range`, which flushes neither the device cache nor the
 //! file's metadata (sled#1452); a second handle on its `db` file does the real fdatasync.
+//!
+//! Writes to scattered keys let sled's file grow to 10 or 20 times the size of the pairs. sled's own garbage collector is
+//! slow and can keep writing on an idle node, so its thread stays off, and a file with much garbage is rewritten instead.
 
 use crate::disk::is_full;
 use std::fs::File;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 /// The catalogue cache failed; delete its directory and rebuild.
@@ -33,14 +36,24 @@ impl CatalogueError {
 pub type Pairs = Vec<(Vec<u8>, Vec<u8>)>;
 
 /// A small ordered map with a revision, changed atomically, in a sled directory.
+///
+/// After an error, the directory may lack earlier changes, so the next write must be a [`Catalogue::replace`].
 pub struct Catalogue {
+    dir: PathBuf,
     database: sled::Db,
     pairs: sled::Tree,
     file: File,
+    /// The length of `file` without garbage: measured after a rewrite, and estimated when the directory is opened.
+    compact_bytes: u64,
 }
 
-/// sled's page cache, in bytes; the whole catalogue is small and read once.
-const SLED_CACHE_BYTES: u64 = 32 << 20;
+/// sled's page cache, in bytes. The pairs are read only at startup and for a rewrite, so a larger cache would only keep a
+/// second copy of the catalogue in memory.
+const SLED_CACHE_BYTES: u64 = 256 << 10;
+/// About how many bytes a new sled file takes for each byte of its pairs.
+const SLED_OVERHEAD: u64 = 4;
+/// The garbage that a file of any size may have. sled extends its file in steps of 512 KiB.
+const TOLERATED_GARBAGE_BYTES: u64 = 2 << 20;
 /// How often a failed access is tried again before the cache is given up, a second in all.
 const LOCK_ATTEMPTS: u32 = 50;
 const LOCK_PAUSE: Duration = Duration::from_millis(20);
@@ -55,13 +68,20 @@ impl Catalogue {
             Err(error) if error.is_disk_full() => Err(error),
             Err(error) => {
                 tracing::warn!(%error, dir = %dir.display(), "catalogue cache unusable, rebuilding");
-                match std::fs::remove_dir_all(&dir) {
-                    Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
-                    other => other?,
-                }
-                Catalogue::try_open(&dir)
+                Catalogue::recreate(&dir)
             }
         }
+    }
+
+    /// Deletes the directory, and opens an empty catalogue in its place.
+    fn recreate(dir: &Path) -> Result<Catalogue, CatalogueError> {
+        // `db` goes first. If a crash left it without sled's other files, it could open with only some of its pairs.
+        std::fs::remove_file(dir.join("db")).ok();
+        match std::fs::remove_dir_all(dir) {
+            Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+            other => other?,
+        }
+        Catalogue::try_open(dir)
     }
 
     /// A sled that was just dropped in this process holds its lock a little longer.
@@ -86,15 +106,22 @@ impl Catalogue {
             .open()?;
         // The pairs live in a tree of their own so that no key can collide with the revision.
         let pairs = database.open_tree("catalogue")?;
+        let mut pair_bytes = 0;
+        for pair in &pairs {
+            let (key, value) = pair?;
+            pair_bytes += (key.len() + value.len()) as u64;
+        }
+        if pair_bytes > 0 && !pairs.contains_key(revision_key())? {
+            return Err(std::io::Error::other("a rewrite was interrupted").into());
+        }
         let catalogue = Catalogue {
+            dir: dir.to_path_buf(),
             database,
             pairs,
             file: File::open(dir.join("db"))?,
+            compact_bytes: pair_bytes * SLED_OVERHEAD,
         };
         catalogue.revision()?;
-        for pair in catalogue.pairs.iter() {
-            pair?;
-        }
         Ok(catalogue)
     }
 
@@ -137,7 +164,7 @@ impl Catalogue {
 
     /// Applies a change and its revision in one durable step. Deletes come before puts.
     pub fn apply(
-        &self,
+        &mut self,
         revision: u64,
         puts: Pairs,
         deletes: Vec<Vec<u8>>,
@@ -151,19 +178,36 @@ impl Catalogue {
         }
         batch.insert(revision_key(), revision.to_le_bytes().as_slice());
         self.pairs.apply_batch(batch)?;
-        self.flush()
+        self.flush()?;
+        // The limit grows with the file, so the cost of a rewrite stays in proportion to the writes before it.
+        if self.file.metadata()?.len() > self.compact_bytes * 3 / 2 + TOLERATED_GARBAGE_BYTES {
+            self.replace(revision, self.load()?)?;
+        }
+        Ok(())
     }
 
-    /// Empties the catalogue, for a rebuild.
-    pub fn clear(&self) -> Result<(), CatalogueError> {
-        self.pairs.clear()?;
-        self.flush()
+    /// Replaces everything with these pairs, in new files. A crash before the end leaves an empty catalogue.
+    ///
+    /// New files also end the errors that sled returns after any failed write.
+    pub fn replace(&mut self, revision: u64, mut pairs: Pairs) -> Result<(), CatalogueError> {
+        *self = Catalogue::recreate(&self.dir)?;
+        // In key order, a page is complete before it leaves the cache. A batch would write its keys in random order.
+        pairs.sort_by(|(left, _), (right, _)| left.cmp(right));
+        for (key, value) in pairs {
+            self.pairs.insert(key_of(&key), value)?;
+        }
+        self.pairs
+            .insert(revision_key(), revision.to_le_bytes().as_slice())?;
+        self.flush()?;
+        self.compact_bytes = self.file.metadata()?.len();
+        Ok(())
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use std::collections::BTreeMap;
 
     fn pair(key: &str, value: &str) -> (Vec<u8>, Vec<u8>) {
         (key.into(), value.into())
@@ -172,7 +216,7 @@ mod tests {
     #[test]
     fn a_change_deletes_and_puts_with_its_revision() {
         let dir = tempfile::tempdir().unwrap();
-        let store = Catalogue::open(dir.path().join("meta.sled")).unwrap();
+        let mut store = Catalogue::open(dir.path().join("meta.sled")).unwrap();
         assert_eq!(store.revision().unwrap(), 0);
         store
             .apply(3, vec![pair("b", "2"), pair("a", "1")], vec![])
@@ -185,9 +229,102 @@ mod tests {
     }
 
     #[test]
-    fn survives_a_reopen() {
+    fn scattered_writes_leave_a_file_in_proportion_to_the_pairs() {
+        const KEYS: u64 = 5000;
+        const REVISIONS: u64 = 400;
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("meta.sled");
+        let mut catalogue = Catalogue::open(&path).unwrap();
+        let cold = |number: u64, value: &str| pair(&format!("cold {:04}", number % KEYS), value);
+        let mut expected: BTreeMap<_, _> = (0..KEYS).map(|number| cold(number, "old")).collect();
+        catalogue
+            .replace(0, Pairs::from_iter(expected.clone()))
+            .unwrap();
+        let mut largest_file = 0;
+        for revision in 1..=REVISIONS {
+            // The small pair stays, and keeps sled from reusing the space of the large pair beside it.
+            let puts = vec![
+                cold(revision * 37, "new"),
+                pair("hot", &format!("{revision:30000}")),
+            ];
+            expected.extend(puts.clone());
+            catalogue.apply(revision, puts, vec![]).unwrap();
+            largest_file = largest_file.max(std::fs::metadata(path.join("db")).unwrap().len());
+        }
+        assert!(largest_file < 5 << 20, "{largest_file} bytes");
+        drop(catalogue);
+        let catalogue = Catalogue::open(&path).unwrap();
+        assert_eq!(catalogue.revision().unwrap(), REVISIONS);
+        assert_eq!(catalogue.load().unwrap(), Pairs::from_iter(expected));
+    }
+
+    #[test]
+    fn a_replacement_leaves_only_its_pairs() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("meta.sled");
+        let mut catalogue = Catalogue::open(&path).unwrap();
+        catalogue.apply(9, vec![pair("old", "1")], vec![]).unwrap();
+        catalogue
+            .replace(4, vec![pair("b", "2"), pair("a", "1")])
+            .unwrap();
+        catalogue.apply(5, vec![pair("c", "3")], vec![]).unwrap();
+        drop(catalogue);
+        let catalogue = Catalogue::open(&path).unwrap();
+        assert_eq!(catalogue.revision().unwrap(), 5);
+        assert_eq!(
+            catalogue.load().unwrap(),
+            [pair("a", "1"), pair("b", "2"), pair("c", "3")]
+        );
+    }
+
+    #[test]
+    fn an_interrupted_replacement_opens_empty() {
         let dir = tempfile::tempdir().unwrap();
         let catalogue = Catalogue::open(dir.path()).unwrap();
+        catalogue.pairs.insert(key_of(b"first"), "1").unwrap();
+        catalogue.flush().unwrap();
+        drop(catalogue);
+        let mut catalogue = Catalogue::open(dir.path()).unwrap();
+        assert_eq!(catalogue.revision().unwrap(), 0);
+        assert!(catalogue.load().unwrap().is_empty());
+        catalogue
+            .apply(1, vec![pair("later", "2")], vec![])
+            .unwrap();
+        assert_eq!(catalogue.load().unwrap(), [pair("later", "2")]);
+    }
+
+    #[test]
+    fn a_partly_deleted_directory_opens_empty() {
+        let pairs = vec![pair("large", &"v".repeat(200_000)), pair("small", "1")];
+        for kept in 0..8 {
+            let dir = tempfile::tempdir().unwrap();
+            let mut catalogue = Catalogue::open(dir.path()).unwrap();
+            catalogue.apply(7, pairs.clone(), vec![]).unwrap();
+            drop(catalogue);
+            // Opening the directory again writes sled's snapshot.
+            drop(Catalogue::open(dir.path()).unwrap());
+            for entry in std::fs::read_dir(dir.path()).unwrap() {
+                let entry = entry.unwrap();
+                let name = entry.file_name().into_string().unwrap();
+                let kind = ["conf", "snap", "blobs"]
+                    .iter()
+                    .position(|kind| name.starts_with(kind));
+                if kind.is_none_or(|kind| kept & (1 << kind) == 0) {
+                    std::fs::remove_file(entry.path())
+                        .or_else(|_| std::fs::remove_dir_all(entry.path()))
+                        .unwrap();
+                }
+            }
+            let catalogue = Catalogue::open(dir.path()).unwrap();
+            assert_eq!(catalogue.revision().unwrap(), 0, "{kept:03b}");
+            assert!(catalogue.load().unwrap().is_empty(), "{kept:03b}");
+        }
+    }
+
+    #[test]
+    fn survives_a_reopen() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut catalogue = Catalogue::open(dir.path()).unwrap();
         catalogue
             .apply(9, vec![pair("queue", "descriptor")], vec![])
             .unwrap();
@@ -201,7 +338,7 @@ mod tests {
     fn a_deleted_directory_costs_only_a_rebuild() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("meta.sled");
-        let catalogue = Catalogue::open(&path).unwrap();
+        let mut catalogue = Catalogue::open(&path).unwrap();
         catalogue
             .apply(9, vec![pair("queue", "descriptor")], vec![])
             .unwrap();
@@ -229,7 +366,7 @@ mod tests {
             .map(|n| pair(&format!("key {n:04}"), &"v".repeat(99)))
             .collect();
         let whole = dir.path().join("whole");
-        let catalogue = Catalogue::open(&whole).unwrap();
+        let mut catalogue = Catalogue::open(&whole).unwrap();
         catalogue.apply(7, pairs.clone(), vec![]).unwrap();
         drop(catalogue);
         let bytes = std::fs::read(whole.join("db")).unwrap();

@@ -5,7 +5,7 @@
 use futures_util::future::BoxFuture;
 use hikyaku_cluster::{CatalogueCopy, CopyUpdate, MemoryCopy, Pairs};
 use hikyaku_storage::{Catalogue, CatalogueError};
-use hikyaku_tasks::blocking;
+use hikyaku_tasks::{Mutex, blocking};
 use std::io;
 use std::path::Path;
 use std::sync::Arc;
@@ -15,7 +15,7 @@ use std::sync::Arc;
 /// A node with a full disk must still start, so that consumers can drain it. It then keeps the copy in memory.
 pub fn open(directory: &Path) -> Result<Arc<dyn CatalogueCopy>, CatalogueError> {
     match Catalogue::open(directory) {
-        Ok(catalogue) => Ok(Arc::new(SledCopy(Arc::new(catalogue)))),
+        Ok(catalogue) => Ok(Arc::new(SledCopy(Arc::new(Mutex::new(catalogue))))),
         Err(error) if error.is_disk_full() => {
             tracing::warn!(%error, "the disk is full; caching the catalogue in memory until the next restart");
             Ok(Arc::new(MemoryCopy::default()))
@@ -25,20 +25,22 @@ pub fn open(directory: &Path) -> Result<Arc<dyn CatalogueCopy>, CatalogueError> 
 }
 
 /// Implements the cluster's [`CatalogueCopy`] with the catalogue of the storage crate.
-struct SledCopy(Arc<Catalogue>);
+struct SledCopy(Arc<Mutex<Catalogue>>);
 
 impl CatalogueCopy for SledCopy {
     fn load(&self) -> io::Result<(u64, Pairs)> {
-        let revision = self.0.revision().map_err(io::Error::other)?;
-        Ok((revision, self.0.load().map_err(io::Error::other)?))
+        let store = self.0.lock();
+        let revision = store.revision().map_err(io::Error::other)?;
+        Ok((revision, store.load().map_err(io::Error::other)?))
     }
 
     fn apply(&self, update: CopyUpdate) -> BoxFuture<'static, io::Result<()>> {
         let store = Arc::clone(&self.0);
         Box::pin(async move {
             let write = move || {
+                let mut store = store.lock();
                 if update.replace_all {
-                    store.clear()?;
+                    return store.replace(update.revision, update.puts);
                 }
                 store.apply(update.revision, update.puts, update.deletes)
             };
