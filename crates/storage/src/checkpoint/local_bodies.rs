@@ -78,8 +78,8 @@ impl LocalBodies {
 /// What every compaction keeps that has used `floor`, or a later floor of the group. `None` if no such checkpoint is
 /// readable. Blocks.
 ///
-/// Newer checkpoints may have replaced the checkpoint of `floor`. A later floor then serves as well, because a body that
-/// is live in a newer checkpoint was live in the older checkpoint too.
+/// The checkpoint of `floor` may be unreadable, or newer checkpoints may have replaced it. A later floor then serves as
+/// well, because a body that is live in a newer checkpoint was live in the older checkpoint too.
 fn kept_since(shared: &Shared, group: GroupId, floor: Floor) -> Option<Policy> {
     let Some((mut index, mut checkpoint)) = floor else {
         return Some(Policy::Keep);
@@ -89,11 +89,11 @@ fn kept_since(shared: &Shared, group: GroupId, floor: Floor) -> Option<Policy> {
         if !matches!(kept, Policy::Keep) {
             return Some(kept);
         }
-        let current = shared.state().groups.get(&group)?.checkpointed_floor()?;
-        let (current_index, current_checkpoint) = current;
-        if current_index < index || current_checkpoint.index <= checkpoint.index {
+        let (next_index, next_checkpoint) =
+            shared.state().groups.get(&group)?.floor_after(checkpoint)?;
+        if next_index < index {
             return None;
         }
-        (index, checkpoint) = current;
+        (index, checkpoint) = (next_index, next_checkpoint);
     }
 }

@@ -105,6 +105,14 @@ impl Group {
         let purged = self.durable_purged?;
         Some((purged.index.min(oldest.index), oldest))
     }
+
+    /// The floor that the group would have without this checkpoint and all older checkpoints.
+    pub(crate) fn floor_after(&self, checkpoint: LogId) -> Option<(u64, LogId)> {
+        let held = self.held();
+        let next = *held.iter().find(|id| id.index > checkpoint.index)?;
+        let purged = self.durable_purged?;
+        Some((purged.index.min(next.index), next))
+    }
 }
 
 /// The segment that the writer appends to.

@@ -123,6 +123,30 @@ fn bodies_take_no_space_after_a_read_error_of_the_checkpoint() {
 }
 
 #[test]
+fn a_newer_checkpoint_stands_in_for_an_unreadable_one() {
+    let bytes_after_install = |has_read_error: bool| {
+        let sim = with_backlog();
+        assert!(sim.append(GROUP, vec![entry(1, LOCAL.end, &[])]));
+        let newer = checkpoint(id(1, LOCAL.end), &names(LOCAL));
+        sim.group().write_checkpoint(newer).unwrap();
+        let mut install = sim.group().begin_install();
+        if has_read_error {
+            sim.disk.inject(Fault {
+                operation: Operation::Read,
+                after: 0,
+                error: std::io::ErrorKind::Other,
+            });
+        }
+        add(&mut install, 0..1).unwrap();
+        install
+            .prepare(&checkpoint(id(1, 30), &names(0..1)))
+            .unwrap();
+        sim.disk.used_bytes()
+    };
+    assert_eq!(bytes_after_install(true), bytes_after_install(false));
+}
+
+#[test]
 fn corrupted_and_different_bodies_are_replaced() {
     let sim = with_backlog();
     corrupt_first_body(&sim);
