@@ -415,16 +415,16 @@ fn find_binary() -> anyhow::Result<PathBuf> {
     if let Some(named) = env::var_os("HIKYAKU_BIN") {
         return Ok(named.into());
     }
-    // Tests are in `<target>/<profile>/deps`, tools in `<target>/<profile>`.
+    // Tests are in `<target>/<profile>/build/<package>/<hash>/out`, tools in `<target>/<profile>`.
     let program = env::current_exe()?;
     let beside = program.parent().context("a program is in a folder")?;
-    let is_test = beside.ends_with("deps");
+    let is_test = beside.ends_with("out");
     let profile = if is_test {
-        beside.parent()
+        beside.ancestors().nth(4)
     } else {
         Some(beside)
     };
-    let profile = profile.context("deps is in a folder")?;
+    let profile = profile.context("a test is in the folder of a profile")?;
     let target = profile
         .parent()
         .context("a profile's folder is in the target folder")?;

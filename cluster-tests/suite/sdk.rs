@@ -31,8 +31,8 @@ pub fn any_credentials() -> Credentials {
 /// A client of the server at this address.
 pub fn client(address: SocketAddr, credentials: Credentials, retries: RetryConfig) -> Client {
     // Without a provider of its own the SDK would bring a second library for TLS.
-    let ring = Provider::Rustls(CryptoMode::Ring);
-    let http = aws_smithy_http_client::Builder::new().tls_provider(ring);
+    let provider = Provider::Rustls(CryptoMode::AwsLc);
+    let http = aws_smithy_http_client::Builder::new().tls_provider(provider);
     let config = Config::builder()
         .http_client(http.build_https())
         .behavior_version(BehaviorVersion::latest())

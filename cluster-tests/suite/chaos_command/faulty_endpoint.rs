@@ -159,7 +159,7 @@ impl Shared {
     fn take_turn(&self) -> bool {
         let due = self
             .sent
-            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |sent| {
+            .try_update(Ordering::Relaxed, Ordering::Relaxed, |sent| {
                 sent.checked_sub(ONE_IN)
             });
         due.inspect(|_| self.mishandled.send_modify(|count| *count += 1))

@@ -5,7 +5,6 @@
 //! one the history checker must report the broken rule.
 
 use std::collections::BTreeMap;
-use std::convert::Infallible;
 use std::io;
 use std::net::Ipv4Addr;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -178,7 +177,7 @@ impl FakeServer {
             let incarnation = Arc::clone(&incarnation);
             let service = service_fn(move |request| {
                 let incarnation = Arc::clone(&incarnation);
-                async move { Ok::<_, Infallible>(incarnation.answer(request).await) }
+                async move { Ok::<_, !>(incarnation.answer(request).await) }
             });
             // Each connection ends with its client, all of them with the host.
             tokio::spawn(http1::Builder::new().serve_connection(TokioIo::new(stream), service));

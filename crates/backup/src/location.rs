@@ -131,7 +131,7 @@ impl Location {
                 let builder = s3_builder(&mut variables)?;
                 let authorities = authorities(&variables, &builder)?;
                 // It fails only if a provider is installed already.
-                rustls::crypto::ring::default_provider()
+                rustls::crypto::aws_lc_rs::default_provider()
                     .install_default()
                     .ok();
                 let no_retries = RetryConfig {

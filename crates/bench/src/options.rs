@@ -180,7 +180,7 @@ impl Delivery {
 pub(crate) struct Secret(pub(crate) Zeroizing<String>);
 
 impl FromStr for Secret {
-    type Err = std::convert::Infallible;
+    type Err = !;
 
     fn from_str(text: &str) -> Result<Self, Self::Err> {
         Ok(Self(Zeroizing::new(text.to_owned())))

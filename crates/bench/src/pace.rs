@@ -54,7 +54,7 @@ impl Pace {
             Self::Closed => Some(all),
             Self::Until(left) => {
                 let take = |left: u64| left.checked_sub((batch as u64).min(left));
-                let before = left.fetch_update(Ordering::SeqCst, Ordering::SeqCst, take);
+                let before = left.try_update(Ordering::SeqCst, Ordering::SeqCst, take);
                 let before = before.expect("a part of it can be taken");
                 let messages = batch.min(usize::try_from(before).unwrap_or(batch));
                 (messages > 0).then_some(Turn {

@@ -256,7 +256,7 @@ async fn inject(session: &Session<'_>, injector: Option<&mut impl Injector>) -> 
     log
 }
 
-async fn show_status(session: &Session<'_>) -> std::convert::Infallible {
+async fn show_status(session: &Session<'_>) -> ! {
     let mut warn_after = STALL_WARNING;
     loop {
         let before = session.meter.acknowledged();

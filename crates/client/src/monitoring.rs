@@ -1,6 +1,5 @@
 //! The HTTP server for the metrics and probes of a long-running client.
 
-use std::convert::Infallible;
 use std::future::{pending, ready};
 use std::time::Duration;
 
@@ -32,9 +31,9 @@ pub async fn serve(
     listener: Option<TcpListener>,
     metrics: impl Fn() -> String,
     readiness: impl Fn() -> Result<(), &'static str>,
-) -> Infallible {
+) -> ! {
     let Some(listener) = listener else {
-        return pending().await;
+        pending::<!>().await;
     };
     let page = |path: &str| match path {
         "/metrics" => (StatusCode::OK, metrics()),
@@ -64,7 +63,7 @@ async fn serve_connection(stream: TcpStream, page: &impl Fn(&str) -> (StatusCode
         *response.status_mut() = status;
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(CONTENT_TYPE));
-        ready(Ok::<_, Infallible>(response))
+        ready(Ok::<_, !>(response))
     });
     let mut builder = http1::Builder::new();
     let connection = builder

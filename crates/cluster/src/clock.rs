@@ -379,11 +379,11 @@ impl LogClock {
         state.median(&self.sorted_walls_ms(state, now), now)
     }
 
-    fn sorted_walls_ms(&self, state: &State, now: Duration) -> SmallVec<[u64; 8]> {
+    fn sorted_walls_ms(&self, state: &State, now: Duration) -> SmallVec<u64, 8> {
         let others = state.others.values().map(|other| other.wall_ms_at(now));
         let walls = others.chain([self.clock.wall_ms()]);
         // Wall clocks that show more than an entry can carry must not stop the leader.
-        let mut walls: SmallVec<[u64; 8]> =
+        let mut walls: SmallVec<u64, 8> =
             walls.map(|wall_ms| wall_ms.min(LATEST_LOG_TIME)).collect();
         walls.sort_unstable();
         walls

@@ -1,12 +1,12 @@
 //! Ids as AWS writes them: random UUIDs.
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 use crate::ports::Entropy;
 
 /// Draws the ids of a batch.
 pub fn draw_uuids(entropy: &dyn Entropy, count: usize) -> impl Iterator<Item = [u8; 16]> {
-    let mut ids: SmallVec<[[u8; 16]; 1]> = smallvec![[0; 16]; count];
+    let mut ids: SmallVec<[u8; 16], 1> = std::iter::repeat_n([0; 16], count).collect();
     entropy.fill(ids.as_flattened_mut());
     ids.into_iter().map(with_version)
 }

@@ -560,7 +560,7 @@ impl Pipeline<'_> {
     }
 
     /// The text of the base URL. Every request has one, so a usual length takes no allocation.
-    fn base_url(&self) -> SmallVec<[u8; 64]> {
+    fn base_url(&self) -> SmallVec<u8, 64> {
         if let Some(url) = &self.gateway.config.public_url {
             return url.as_bytes().into();
         }
@@ -581,7 +581,7 @@ impl Pipeline<'_> {
         };
         let mut url = SmallVec::new();
         for part in [scheme, "://", host.unwrap_or(NO_HOST)] {
-            url.extend_from_slice(part.as_bytes());
+            url.extend(part.as_bytes());
         }
         url
     }

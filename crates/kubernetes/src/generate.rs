@@ -69,7 +69,7 @@ impl Content {
 
 fn random_hex(bytes: usize) -> String {
     let mut bytes = vec![0; bytes];
-    let random = rustls::crypto::ring::default_provider().secure_random;
+    let random = rustls::crypto::aws_lc_rs::default_provider().secure_random;
     random
         .fill(&mut bytes)
         .expect("the system has a random source");

@@ -26,7 +26,12 @@ impl HttpsProxy {
             value.unwrap_or_default()
         });
         let builder = Matcher::builder().https(escape_credentials(&https));
-        Self(builder.all(escape_credentials(&all)).no(exceptions).build())
+        Self(
+            builder
+                .all(escape_credentials(&all))
+                .no(exceptions)
+                .build_lossy(),
+        )
     }
 
     /// The names of the variables whose URL [`Self::from_environment`] cannot use.
@@ -39,7 +44,7 @@ impl HttpsProxy {
     /// From values such as those variables have. An empty `url` names no proxy.
     pub fn new(url: &str, exceptions: &str) -> Self {
         let builder = Matcher::builder().https(escape_credentials(url));
-        Self(builder.no(exceptions).build())
+        Self(builder.no(exceptions).build_lossy())
     }
 
     /// Opens a tunnel to the host of an `https` URL; `None` if that is reached directly.
@@ -101,7 +106,7 @@ fn malformed_variables(names: &[&str], is_valid: fn(&str) -> bool) -> Vec<String
 
 /// A proxy's URL without its credentials, if it is valid. The library takes one that it cannot parse for no proxy.
 fn proxy_address(url: &str) -> Option<Uri> {
-    let matcher = Matcher::builder().https(url).build();
+    let matcher = Matcher::builder().https(url).build_lossy();
     let proxy = matcher.intercept(&Uri::from_static("https://localhost"))?;
     has_valid_authority(proxy.uri()).then(|| proxy.uri().clone())
 }

@@ -1,6 +1,5 @@
 //! The periodic work of a connected relay, active or not.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
@@ -28,7 +27,7 @@ pub(crate) async fn maintain(session: &Session) -> DatabaseError {
 }
 
 /// Reports row-level security, with which a full table looks like an empty one.
-async fn inspect(session: &Session) -> Result<Infallible, DatabaseError> {
+async fn inspect(session: &Session) -> Result<!, DatabaseError> {
     let mut rounds: u64 = 0;
     loop {
         let hidden = session.store.inspect().await?;
@@ -48,7 +47,7 @@ async fn inspect(session: &Session) -> Result<Infallible, DatabaseError> {
 }
 
 /// Updates the table's metrics, if they are served.
-async fn measure(session: &Session) -> Result<Infallible, DatabaseError> {
+async fn measure(session: &Session) -> Result<!, DatabaseError> {
     if session.shared.settings.metrics_listen.is_none() {
         return pending().await;
     }
@@ -72,7 +71,7 @@ async fn measure(session: &Session) -> Result<Infallible, DatabaseError> {
     }
 }
 
-async fn rewrite(session: &Session) -> Result<Infallible, DatabaseError> {
+async fn rewrite(session: &Session) -> Result<!, DatabaseError> {
     loop {
         sleep(INTERVAL).await;
         session.shared.unwritten.write(&session.store).await?;
@@ -80,7 +79,7 @@ async fn rewrite(session: &Session) -> Result<Infallible, DatabaseError> {
 }
 
 /// Searches the table after a failed read, and marks the unreadable rows as failed.
-async fn mark_unreadable(session: &Session) -> Result<Infallible, DatabaseError> {
+async fn mark_unreadable(session: &Session) -> Result<!, DatabaseError> {
     let (store, unwritten) = (&session.store, &session.shared.unwritten);
     loop {
         let error = store.read_failure().await;

@@ -1,6 +1,5 @@
 //! The life cycle of a relay: connect, stand by, be active, reconnect and shut down.
 
-use std::convert::Infallible;
 use std::future::pending;
 use std::io;
 use std::net::SocketAddr;
@@ -178,7 +177,7 @@ async fn run_session(
         metrics.set_active(false);
         metrics.set_connected(false);
         stop_lanes.send_replace(true);
-        pending::<Infallible>().await
+        pending::<!>().await
     };
     let relaying = async {
         dispatch(session, &stop_lanes).await?;

@@ -31,7 +31,7 @@ pub struct Outcome {
 }
 
 /// Some queues; most commands concern one.
-pub type QueueIds = SmallVec<[QueueId; 1]>;
+pub type QueueIds = SmallVec<QueueId, 1>;
 
 /// Which queues the leader has to look at again after a command.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -78,7 +78,7 @@ pub struct Processing {
     /// How many of the delivered messages had been received from this queue before.
     pub redelivered: u64,
     /// One for each receipt handle of this queue, whether or not its delete succeeded.
-    pub deletions: SmallVec<[Deletion; 1]>,
+    pub deletions: SmallVec<Deletion, 1>,
 }
 
 /// A consumer's attempt to delete a message.

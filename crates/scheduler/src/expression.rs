@@ -83,7 +83,8 @@ impl Expression {
         let documented = match function {
             "at" => documented_time(argument),
             "rate" if !is_rule => Some(argument.to_ascii_lowercase()),
-            _ => Some(quartz::documented_form(argument)).filter(|_| function == "cron"),
+            "cron" => Some(quartz::documented_form(argument)),
+            _ => None,
         };
         let kind = documented
             .as_deref()

@@ -332,7 +332,7 @@ impl<'a> Publication<'a> {
             envelope::write(
                 members,
                 self.signature(protocol),
-                Some(unsubscribe.as_str()).filter(|_| !base_url.is_empty()),
+                (!base_url.is_empty()).then_some(unsubscribe.as_str()),
                 &self.message.attributes,
             )
         }))

@@ -8,7 +8,6 @@
 
 use std::cell::RefCell;
 use std::collections::HashMap;
-use std::convert::Infallible;
 use std::time::{Duration, Instant};
 
 use futures_util::{StreamExt, TryStreamExt, stream};
@@ -228,7 +227,7 @@ impl<'a> Leases<'a> {
     }
 
     /// Extends the leases that are due, until it is cancelled.
-    pub(crate) async fn keep(&self) -> Infallible {
+    pub(crate) async fn keep(&self) -> ! {
         loop {
             sleep(TICK).await;
             let lease_seconds = self.queue.settings().lease_seconds();

@@ -4,7 +4,6 @@
 //! a zombie for a whole interval: the status of a `credential_process` is taken much sooner.
 
 use std::collections::HashSet;
-use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 use std::{fs, process};
@@ -18,9 +17,9 @@ use crate::watchdog::Watchdog;
 const INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reaps orphans until it is cancelled.
-pub(crate) async fn reap(watchdog: &Watchdog) -> Infallible {
+pub(crate) async fn reap(watchdog: &Watchdog) -> ! {
     if process::id() != 1 {
-        return pending().await;
+        pending::<!>().await;
     }
     let mut zombies = HashSet::new();
     loop {

@@ -1,6 +1,5 @@
 //! A worker from its start to its shutdown.
 
-use std::convert::Infallible;
 use std::env;
 use std::path::Path;
 use std::process::Command;
@@ -167,7 +166,7 @@ pub(crate) async fn shut_down(shutdown: &Shutdown, mut signals: Signals, timeout
     sleep(RELEASE_LIMIT).await;
 }
 
-async fn release_overdue(shared: &Shared<'_>) -> Infallible {
+async fn release_overdue(shared: &Shared<'_>) -> ! {
     loop {
         sleep(HOLD_CHECK_INTERVAL).await;
         let max_receive_count = shared.queue.settings().max_receive_count;
@@ -179,7 +178,7 @@ async fn release_overdue(shared: &Shared<'_>) -> Infallible {
     }
 }
 
-async fn refresh(queue: &Queue) -> Infallible {
+async fn refresh(queue: &Queue) -> ! {
     loop {
         sleep(REFRESH_INTERVAL).await;
         queue.refresh().await;

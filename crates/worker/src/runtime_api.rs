@@ -1,6 +1,5 @@
 //! The Lambda Runtime API for one process, on a loopback port of its own.
 
-use std::convert::Infallible;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -39,7 +38,7 @@ pub(crate) struct RuntimeApi {
     pub(crate) calls: mpsc::Receiver<Call>,
     /// The request id whose result is accepted.
     current: watch::Sender<Option<String>>,
-    _server: JoinSet<Infallible>,
+    _server: JoinSet<!>,
 }
 
 /// A request of the runtime.
@@ -117,7 +116,7 @@ impl RuntimeApi {
     }
 }
 
-async fn accept(listener: TcpListener, routes: Routes) -> Infallible {
+async fn accept(listener: TcpListener, routes: Routes) -> ! {
     let mut connections = JoinSet::new();
     loop {
         while connections.try_join_next().is_some() {}

@@ -211,6 +211,10 @@ fn every_outside_library_is_from_the_registry() {
 #[test]
 fn every_member_keeps_the_workspace_lints() {
     for package in metadata().workspace_packages() {
+        // It has no code, and must allow a lint that the other members keep.
+        if package.name.as_str() == "hikyaku-workspace-hack" {
+            continue;
+        }
         let manifest = fs::read_to_string(&package.manifest_path).unwrap();
         let inherits = manifest.contains("\n[lints]\nworkspace = true\n");
         assert!(

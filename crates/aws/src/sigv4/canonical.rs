@@ -20,7 +20,7 @@ const QUERY_LINE: usize = 2;
 /// Enough for the string to sign with any region of AWS.
 const STRING_TO_SIGN_BYTES: usize = 256;
 
-pub(super) type StringToSign = SmallVec<[u8; STRING_TO_SIGN_BYTES]>;
+pub(super) type StringToSign = SmallVec<u8, STRING_TO_SIGN_BYTES>;
 /// Enough for the method and for the line breaks that follow no header.
 const METHOD_AND_LINE_BREAKS_BYTES: usize = 16;
 
@@ -127,8 +127,8 @@ pub(super) fn string_to_sign(date: &str, scope: &Scope, request_hash: &[u8; 32])
     ];
     let mut out = StringToSign::new();
     for part in parts {
-        out.extend_from_slice(part.as_bytes());
+        out.extend(part.as_bytes());
     }
-    out.extend_from_slice(&hex::digits(request_hash));
+    out.extend(hex::digits(request_hash));
     out
 }

@@ -16,7 +16,7 @@ use crate::protocol::rest::REST_CONTENT_TYPE;
 pub(super) type SignedHeader<'a> = (&'a str, &'a [u8]);
 
 /// Holds the headers that an SDK signs without an allocation.
-type SignedHeaders<'a> = SmallVec<[SignedHeader<'a>; 12]>;
+type SignedHeaders<'a> = SmallVec<SignedHeader<'a>, 12>;
 
 /// Content types of the Query protocol that a client need not sign.
 const FORM_CONTENT_TYPES: [&str; 2] = [

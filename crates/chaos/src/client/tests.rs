@@ -1,6 +1,5 @@
 //! The client against canned answers.
 
-use std::convert::Infallible;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -20,7 +19,7 @@ async fn connection(status: u16, body: &'static str) -> (Connection, JoinHandle<
         let answer = Response::builder()
             .status(status)
             .body(Full::<Bytes>::from(body));
-        Ok::<_, Infallible>(answer.unwrap())
+        Ok::<_, !>(answer.unwrap())
     });
     let server = tokio::spawn(async move {
         let _ = http1::Builder::new()

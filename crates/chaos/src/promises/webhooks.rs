@@ -1,7 +1,6 @@
 //! A topic with an HTTP subscription, whose endpoint fails some requests so that retries span failovers.
 
 use std::cell::RefCell;
-use std::convert::Infallible;
 
 use anyhow::Context as _;
 use futures_util::stream::{FuturesUnordered, StreamExt};
@@ -78,7 +77,7 @@ impl Webhook {
         context.repeat(PERIOD, step).await;
     }
 
-    pub async fn receive(&self, context: &Context<'_>, ledger: &RefCell<Ledger>) -> Infallible {
+    pub async fn receive(&self, context: &Context<'_>, ledger: &RefCell<Ledger>) -> ! {
         let status = |body: &str| {
             if fastrand::u8(..5) == 0 {
                 return 503;
@@ -93,7 +92,7 @@ impl Webhook {
 }
 
 /// Responds to each request with the status for its body.
-async fn serve(listener: &TcpListener, status: impl Fn(&str) -> u16) -> Infallible {
+async fn serve(listener: &TcpListener, status: impl Fn(&str) -> u16) -> ! {
     let mut connections = FuturesUnordered::new();
     loop {
         tokio::select! {

@@ -1,7 +1,6 @@
 //! Servers that answer as a cluster or an endpoint with a fault does.
 
 use hikyaku_proto::admin as wire;
-use std::convert::Infallible;
 use std::future::{Ready, ready};
 use std::io::{Read, Write};
 use std::net::{Ipv4Addr, TcpListener};
@@ -39,10 +38,10 @@ impl UnaryService<wire::SurveyRequest> for Answer {
 
 impl Service<http::Request<Body>> for FakeAdmin {
     type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Self::Response, Infallible>;
+    type Error = !;
+    type Future = BoxFuture<Self::Response, !>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), !>> {
         Poll::Ready(Ok(()))
     }
 

@@ -455,8 +455,10 @@ impl LocalReplicas {
             partitions: self.settings.partitions,
             replication: self.settings.replication,
             placement: self.founding_placement(),
-            level: Some(self.settings.bootstrap_level)
-                .filter(|_| self.settings.bootstrapped_at_latest_level),
+            level: self
+                .settings
+                .bootstrapped_at_latest_level
+                .then_some(self.settings.bootstrap_level),
             nodes: nodes
                 .map(|(node, address)| NodeRecord::storage(*node, address.clone()))
                 .collect(),

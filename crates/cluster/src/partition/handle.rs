@@ -181,7 +181,7 @@ impl PartitionHandle {
         room: &ResponseRoom,
     ) -> Result<Vec<Delivered>, NoRoom> {
         let deliveries = unconfirmed.deliveries();
-        let names: SmallVec<[(u64, u32); 1]> = deliveries
+        let names: SmallVec<(u64, u32), 1> = deliveries
             .iter()
             .map(|delivery| (delivery.body().index, delivery.body().ordinal))
             .collect();
@@ -189,7 +189,7 @@ impl PartitionHandle {
         let read = self.group.read_bodies_while(&names, admit).await;
         let count = read.bodies.len();
         // The time of the send, if a move task sent the message, and the time of the first receive.
-        let dates: SmallVec<[(Option<u64>, u64); 1]> = self.group.with_machine(|machine| {
+        let dates: SmallVec<(Option<u64>, u64), 1> = self.group.with_machine(|machine| {
             let day = |at: u64| at.saturating_add_signed(machine.0.day_offset_ms(at));
             let dates = deliveries.iter().map(|delivery| {
                 let moved_at = delivery.origin.as_ref().and_then(|origin| origin.sent_at);

@@ -8,7 +8,6 @@ use hikyaku_outbox::{Database, Settings, TableName, relay};
 use hikyaku_server::config::LogOutput;
 use hikyaku_server::start_logging;
 use hikyaku_units::{milliseconds, seconds, within};
-use std::convert::Infallible;
 use std::fmt;
 use std::io::{Write, stdout};
 use std::net::SocketAddr;
@@ -34,7 +33,7 @@ pub struct Outbox {
         env = "DATABASE_URL",
         hide_env_values = true,
         required_unless_present = "print_schema",
-        value_parser = |url: &str| Ok::<_, Infallible>(SecretUrl(url.to_owned().into()))
+        value_parser = |url: &str| Ok::<_, !>(SecretUrl(url.to_owned().into()))
     )]
     database_url: Option<SecretUrl>,
 

@@ -220,7 +220,7 @@ fn tls(path: &Path) -> anyhow::Result<ClientTlsConfig> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use rustls::crypto::ring;
+    use rustls::crypto::aws_lc_rs;
     use rustls::{ServerConfig, ServerConnection};
     use std::fs;
     use std::net::TcpListener;
@@ -242,7 +242,7 @@ mod tests {
 
         fs::write(&ca_file, new.cert.pem()).unwrap();
         let key = new.signing_key.serialize_der().try_into().unwrap();
-        let config = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let config = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()))
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_no_client_auth()

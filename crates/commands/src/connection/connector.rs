@@ -8,7 +8,6 @@ use anyhow::{Context, ensure};
 use clap::Args;
 use clap::builder::{OsStringValueParser, TypedValueParser};
 use hikyaku_client::{SqsConnector, Trust, endpoints, profile};
-use std::convert::Infallible;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 use tokio::task::spawn_blocking;
@@ -191,7 +190,7 @@ impl Target {
     }
 
     /// A connector, and the future that renews its credentials.
-    pub fn open(self) -> anyhow::Result<(SqsConnector, impl Future<Output = Infallible>)> {
+    pub fn open(self) -> anyhow::Result<(SqsConnector, impl Future<Output = !>)> {
         let (connector, mut expires_at) = self.connect()?;
         let shared = connector.clone();
         let renewal = async move {

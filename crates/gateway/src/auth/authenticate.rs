@@ -220,7 +220,7 @@ impl Keys {
         node: Option<&Node>,
     ) -> Result<CheckedHead, KeyError> {
         let headers = request.headers.iter();
-        let mut headers: SmallVec<[(&str, &[u8]); USUAL_HEADERS_MAX]> = headers
+        let mut headers: SmallVec<(&str, &[u8]), USUAL_HEADERS_MAX> = headers
             .map(|(name, value)| (name.as_str(), value.as_bytes()))
             .collect();
         let claim = match self.claim(request, &headers, services) {

@@ -222,7 +222,7 @@ where
             }
             phase.answered();
             drop(request);
-            Ok::<_, std::convert::Infallible>(response)
+            Ok::<_, !>(response)
         }
     });
     let mut builder = http1::Builder::new();

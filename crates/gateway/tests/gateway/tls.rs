@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use hikyaku_gateway::{GatewayConfig, GatewayLimits};
 use hikyaku_storage::LogConfig;
-use rustls::crypto::ring;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
 use rustls::{ClientConfig, RootCertStore, ServerConfig};
 use serde_json::json;
@@ -21,7 +21,7 @@ async fn encrypted(config: GatewayConfig) -> (TestServer, CertificateDer<'static
     let accepted = rcgen::generate_simple_self_signed([NAME.to_owned()]).unwrap();
     let certificate = accepted.cert.der().clone();
     let key = PrivateKeyDer::try_from(accepted.signing_key.serialize_der()).unwrap();
-    let tls = ServerConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let tls = ServerConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
     let tls = tls.with_safe_default_protocol_versions().unwrap();
     let tls = tls.with_no_client_auth();
     let tls = tls.with_single_cert(vec![certificate.clone()], key);
@@ -37,7 +37,7 @@ async fn encrypted(config: GatewayConfig) -> (TestServer, CertificateDer<'static
 async fn client_of(server: &TestServer, trusted: CertificateDer<'static>) -> Client {
     let mut roots = RootCertStore::empty();
     roots.add(trusted).unwrap();
-    let tls = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let tls = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
     let tls = tls.with_safe_default_protocol_versions().unwrap();
     let tls = tls.with_root_certificates(roots).with_no_client_auth();
     let name = ServerName::try_from(NAME).unwrap();

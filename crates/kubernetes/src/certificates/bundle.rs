@@ -9,7 +9,7 @@ use hikyaku_net::tls::credentials_digest;
 use rustls::RootCertStore;
 use rustls::client::WebPkiServerVerifier;
 use rustls::client::danger::ServerCertVerifier;
-use rustls::crypto::ring;
+use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
 use rustls::server::WebPkiClientVerifier;
@@ -93,7 +93,7 @@ impl Bundle {
 
     /// Checks that pods with this bundle accept each other under all `names`.
     pub fn verify(&self, names: &[String], now: UnixTime) -> anyhow::Result<()> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(aws_lc_rs::default_provider());
         // The parser's error may quote the key.
         let key = PrivateKeyDer::from_pem_slice(&self.key).ok();
         let key = key.context("tls.key is not a private key in PEM")?;

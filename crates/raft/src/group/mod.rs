@@ -435,7 +435,7 @@ impl<M: Machine> Group<M> {
     ) -> BodiesRead<P> {
         let log = self.core.log.clone();
         let mut cached = true;
-        let mut wanted = SmallVec::<[BodyName; 1]>::with_capacity(names.len());
+        let mut wanted = SmallVec::<BodyName, 1>::with_capacity(names.len());
         for of_entry in names.chunk_by(|one, next| one.0 == next.0) {
             let index = of_entry[0].0;
             cached = cached && log.body_cached(index);

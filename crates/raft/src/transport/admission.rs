@@ -1,6 +1,5 @@
 //! What stands before the services for members: a request waits until its sender's process is known.
 
-use std::convert::Infallible;
 use std::task::{Context, Poll};
 
 use futures_util::future::BoxFuture;
@@ -33,15 +32,15 @@ impl<S: NamedService> NamedService for Admission<S> {
 
 impl<S> Service<http::Request<Body>> for Admission<S>
 where
-    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = Infallible>,
+    S: Service<http::Request<Body>, Response = http::Response<Body>, Error = !>,
     S: Clone + Send + 'static,
     S::Future: Send,
 {
     type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<'static, Result<Self::Response, Infallible>>;
+    type Error = !;
+    type Future = BoxFuture<'static, Result<Self::Response, !>>;
 
-    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), !>> {
         self.service.poll_ready(context)
     }
 

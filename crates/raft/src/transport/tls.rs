@@ -19,7 +19,7 @@ use futures_util::stream::{BoxStream, StreamExt};
 use hikyaku_tasks::when_woken;
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier};
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::{CertificateDer, DnsName, ServerName, UnixTime};
 use rustls::server::danger::ClientCertVerifier;
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
@@ -74,7 +74,7 @@ impl Credentials {
     ) -> Result<Self, CredentialsError> {
         let unusable =
             |error: &dyn std::error::Error| CredentialsError::Unusable(error.to_string());
-        let provider: Arc<CryptoProvider> = Arc::new(ring::default_provider());
+        let provider: Arc<CryptoProvider> = Arc::new(aws_lc_rs::default_provider());
         let versions = &[&rustls::version::TLS13];
         let authorities = Arc::new(authorities);
         let shown = own.cert.first().cloned().map(PeerCertificate);

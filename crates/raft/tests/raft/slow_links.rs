@@ -133,8 +133,9 @@ async fn connect_third(setup: &Setup, state: LinkState) {
 /// Adds entries to each group, and returns the bytes of their bodies.
 async fn fill(members: &[Member], entries: u64, bytes: usize) -> u64 {
     let (groups, body) = (members[0].groups.len(), Bytes::from(vec![7; bytes]));
-    for group in 0..groups {
-        let group = &members[leader_of(members, group).await].groups[group];
+    for index in 0..groups {
+        let leader = &members[leader_of(members, index).await];
+        let group = &leader.groups[index];
         for _ in 0..entries {
             add_with(group, 1, body.clone()).await.expect("applied");
         }

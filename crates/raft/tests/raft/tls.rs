@@ -10,7 +10,7 @@ use hikyaku_raft::{BoxedStream, Credentials, CredentialsError, Net, SecureNet};
 use hikyaku_test_node::{Wires, address};
 use rcgen::{BasicConstraints, CertificateParams, CertifiedIssuer, IsCa, KeyPair, date_time_ymd};
 use rustls::RootCertStore;
-use rustls::crypto::ring;
+use rustls::crypto::aws_lc_rs;
 use rustls::sign::CertifiedKey;
 use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
@@ -43,7 +43,7 @@ impl Authority {
         let certificate = params.signed_by(&key, &self.0).expect("signed");
         let key = key.serialize_der().try_into().expect("a key");
         let chain = vec![certificate.der().clone()];
-        let pair = CertifiedKey::from_der(chain, key, &ring::default_provider());
+        let pair = CertifiedKey::from_der(chain, key, &aws_lc_rs::default_provider());
         Arc::new(pair.expect("a pair"))
     }
 

@@ -134,8 +134,8 @@ fn key(line: &str) -> Option<SealingKey> {
         return None;
     }
     let mut secret = Zeroizing::new([0; SEALING_KEY_BYTES]);
-    for (byte, pair) in secret.iter_mut().zip(digits.chunks_exact(2)) {
-        let [high, low] = [pair[0], pair[1]].map(|digit| char::from(digit).to_digit(16));
+    for (byte, pair) in secret.iter_mut().zip(digits.as_chunks::<2>().0) {
+        let [high, low] = pair.map(|digit| char::from(digit).to_digit(16));
         *byte = u8::try_from(high? * 16 + low?).ok()?;
     }
     // Sixty-four equal bytes are not random: a placeholder.

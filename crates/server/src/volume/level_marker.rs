@@ -9,7 +9,6 @@ use hikyaku_metadata::{Feature, FormatLevel};
 use hikyaku_raft::until_tick;
 use hikyaku_storage::Disk;
 use hikyaku_tasks::{Mutex, blocking};
-use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -32,7 +31,7 @@ impl LevelMarker {
     }
 
     /// Records each new level until it is dropped.
-    pub async fn follow(&mut self, node: &Node) -> Infallible {
+    pub async fn follow(&mut self, node: &Node) -> ! {
         while self.recorded < FormatLevel::LATEST {
             self.update(node).await;
             tokio::time::sleep(until_tick(INTERVAL)).await;

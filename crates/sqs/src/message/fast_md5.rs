@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::hint::black_box;
 
-use smallvec::{SmallVec, smallvec};
+use smallvec::SmallVec;
 
 const BLOCK_BYTES: usize = 64;
 const LENGTH_BYTES: usize = 8;
@@ -51,14 +51,14 @@ pub(super) fn digest(bytes: &[u8]) -> [u8; 16] {
 }
 
 /// The digest of each slice.
-pub(super) fn digest_all(slices: &[&[u8]]) -> SmallVec<[[u8; 16]; 1]> {
+pub(super) fn digest_all(slices: &[&[u8]]) -> SmallVec<[u8; 16], 1> {
     if slices.len() < VECTOR_LANES || slices.iter().any(|bytes| bytes.len() > LANE_BYTES_MAX) {
         return slices.iter().map(|bytes| digest(bytes)).collect();
     }
     // With the longest first, the lanes that are still in use are the first ones.
     let mut ordered: Vec<_> = slices.iter().copied().enumerate().collect();
     ordered.sort_unstable_by_key(|(_, bytes)| Reverse(padded_blocks(bytes)));
-    let mut digests = smallvec![[0; 16]; slices.len()];
+    let mut digests: SmallVec<[u8; 16], 1> = std::iter::repeat_n([0; 16], slices.len()).collect();
     let mut words = [[0; LANES]; 16];
     for lanes in ordered.chunks(LANES) {
         let mut states = INITIAL_STATE.map(|word| [word; LANES]);

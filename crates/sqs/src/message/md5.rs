@@ -41,8 +41,8 @@ pub fn md5_of_body(body: &str) -> Md5Hex {
 }
 
 /// The digests of several bodies, in less time than one after the other.
-pub(crate) fn md5_of_bodies<'b>(bodies: impl Iterator<Item = &'b str>) -> SmallVec<[Md5Hex; 1]> {
-    let mut slices = SmallVec::<[_; 1]>::with_capacity(bodies.size_hint().1.unwrap_or(0));
+pub(crate) fn md5_of_bodies<'b>(bodies: impl Iterator<Item = &'b str>) -> SmallVec<Md5Hex, 1> {
+    let mut slices = SmallVec::<_, 1>::with_capacity(bodies.size_hint().1.unwrap_or(0));
     slices.extend(bodies.map(str::as_bytes));
     let digests = fast_md5::digest_all(&slices);
     digests.into_iter().map(Md5Hex).collect()

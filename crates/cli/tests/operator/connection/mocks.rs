@@ -2,7 +2,6 @@
 
 use hikyaku_proto::admin as wire;
 use hikyaku_proto::admin::sqs_response::Result as SqsResult;
-use std::convert::Infallible;
 use std::future::{Ready, ready};
 use std::io::{self, BufRead, BufReader, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -108,10 +107,10 @@ impl UnaryService<wire::SqsRequest> for RejectingAdmin {
 
 impl Service<http::Request<Body>> for RejectingAdmin {
     type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Self::Response, Infallible>;
+    type Error = !;
+    type Future = BoxFuture<Self::Response, !>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), !>> {
         Poll::Ready(Ok(()))
     }
 

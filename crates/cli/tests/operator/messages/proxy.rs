@@ -4,7 +4,6 @@ use super::Fixture;
 use hikyaku_proto::admin::admin_client::AdminClient;
 use hikyaku_proto::admin::{SqsRequest, SqsResponse};
 use serde_json::Value;
-use std::convert::Infallible;
 use std::future::poll_fn;
 use std::net::{Ipv4Addr, TcpListener};
 use std::sync::Arc;
@@ -81,10 +80,10 @@ impl UnaryService<SqsRequest> for Intercepted {
 
 impl Service<http::Request<Body>> for Proxy {
     type Response = http::Response<Body>;
-    type Error = Infallible;
-    type Future = BoxFuture<Self::Response, Infallible>;
+    type Error = !;
+    type Future = BoxFuture<Self::Response, !>;
 
-    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
+    fn poll_ready(&mut self, _: &mut Context<'_>) -> Poll<Result<(), !>> {
         Poll::Ready(Ok(()))
     }
 

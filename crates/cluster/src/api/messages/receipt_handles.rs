@@ -77,7 +77,7 @@ impl Node {
             }
         };
         let request = |part: &Opened| self.request(queue, part[0].1.partition, operation(part));
-        let parts: SmallVec<[&Opened; 1]> = opened
+        let parts: SmallVec<&Opened, 1> = opened
             .chunk_by(|(_, one), (_, next)| one.partition == next.partition)
             .collect();
         if let [only] = parts[..] {

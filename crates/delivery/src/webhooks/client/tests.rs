@@ -40,7 +40,7 @@ impl Server {
         roots.add(issued.cert.der().clone()).unwrap();
         assert!(client.tls.set(connector(roots)).is_ok());
         let key = PrivateKeyDer::try_from(issued.signing_key.serialize_der()).unwrap();
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(rustls::crypto::aws_lc_rs::default_provider());
         let config = ServerConfig::builder_with_provider(provider)
             .with_safe_default_protocol_versions()
             .unwrap()

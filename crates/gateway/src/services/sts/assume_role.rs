@@ -225,5 +225,5 @@ fn report(call: &Call<'_>, request: &Exchange<'_>, denial: Denial) -> StsError {
         .map(|text| format!("{text:.LOGGED_MAX$}"));
         tracing::info!(reason, role, detail, source = %call.source.address, "web identity token rejected");
     }
-    denial.error
+    *denial.error
 }

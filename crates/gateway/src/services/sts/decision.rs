@@ -24,7 +24,7 @@ pub(super) struct Denial {
     /// For the operator.
     pub(super) rejection: Rejection,
     /// For the client.
-    pub(super) error: StsError,
+    pub(super) error: Box<StsError>,
     /// Whether a registered issuer signed the token, so that its subject is not forged.
     pub(super) is_authentic: bool,
 }
@@ -34,7 +34,7 @@ impl From<Rejection> for Denial {
     fn from(rejection: Rejection) -> Self {
         use Rejection::{Audience, Duration, Expired, NotYetValid};
         Self {
-            error: StsError::from(&rejection),
+            error: Box::new(StsError::from(&rejection)),
             is_authentic: matches!(
                 rejection,
                 Audience { .. } | Duration(_) | Expired(_) | NotYetValid(_)
@@ -95,7 +95,7 @@ pub(super) async fn decide<'t>(
         Err(denial) => denial,
         Ok(_) => Denial {
             rejection,
-            error: caught_up.map_or_else(StsError::from, |()| StsError::access_denied()),
+            error: Box::new(caught_up.map_or_else(StsError::from, |()| StsError::access_denied())),
             is_authentic: true,
         },
     })
@@ -139,7 +139,7 @@ async fn verify<'t>(
         let mut denial = Denial::from(rejection);
         let is_static = matches!(issuer.settings.source, KeySource::Static { .. });
         if !is_static && matches!(denial.rejection, Rejection::UnknownKey(_)) {
-            denial.error = match refreshed {
+            *denial.error = match refreshed {
                 Ok(()) => StsError::key_not_fetched(),
                 Err(_) => StsError::issuer_unavailable(),
             };

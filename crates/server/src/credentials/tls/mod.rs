@@ -5,7 +5,7 @@
 //! open connections keep theirs. Files that are invalid, half written or expired cause a warning and a metric, and the
 //! certificate in use stays.
 //!
-//! The crypto provider `ring` is named explicitly, because rustls has no default when a second one is linked into the
+//! The crypto provider AWS-LC is named explicitly, because rustls has no default when a second one is linked into the
 //! process. No message contains a part of a key, not even of a line that could not be parsed.
 
 mod metrics;
@@ -23,7 +23,7 @@ use hikyaku_tasks::RwLock;
 use hikyaku_text::read_pem;
 use rustls::InconsistentKeys;
 use rustls::ServerConfig;
-use rustls::crypto::{CryptoProvider, ring};
+use rustls::crypto::{CryptoProvider, aws_lc_rs};
 use rustls::pki_types::pem::{self, PemObject};
 use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::server::{ClientHello, ResolvesServerCert};
@@ -183,7 +183,7 @@ impl Certificate {
         let mut config = builder.with_no_client_auth().with_cert_resolver(current);
         config.alpn_protocols = protocols.iter().map(|it| it.to_vec()).collect();
         // With tickets clients keep the state of their sessions, so the server needs no cache for it.
-        config.ticketer = ring::Ticketer::new().map_err(TlsError::Provider)?;
+        config.ticketer = aws_lc_rs::Ticketer::new().map_err(TlsError::Provider)?;
         Ok(config)
     }
 
@@ -328,7 +328,7 @@ fn validity(pair: &CertifiedKey) -> Option<Validity> {
 }
 
 fn provider() -> CryptoProvider {
-    ring::default_provider()
+    aws_lc_rs::default_provider()
 }
 
 fn read(path: &Path) -> Result<Zeroizing<Vec<u8>>, TlsError> {

@@ -4,7 +4,7 @@ use super::{Certificate, PairFiles, TlsError};
 use hikyaku_cluster::SystemClock;
 use rcgen::{CertificateParams, KeyPair, date_time_ymd};
 use rustls::pki_types::{CertificateDer, ServerName};
-use rustls::{ClientConfig, RootCertStore, crypto::ring};
+use rustls::{ClientConfig, RootCertStore, crypto::aws_lc_rs};
 use std::fs;
 use std::path::Path;
 use std::sync::Arc;
@@ -78,7 +78,7 @@ async fn shake_hands(
     for made in trusted {
         roots.add(made.der.clone()).unwrap();
     }
-    let client = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let client = ClientConfig::builder_with_provider(Arc::new(aws_lc_rs::default_provider()));
     let client = client.with_safe_default_protocol_versions().unwrap();
     let mut client = client.with_root_certificates(roots).with_no_client_auth();
     client.alpn_protocols = inside.iter().map(|name| name.to_vec()).collect();

@@ -37,7 +37,7 @@ pub(super) async fn run(request: ReceiveMessage<'_>, call: &Call<'_>) -> Result<
     call.metrics.messages.received(&queue, received.len());
     count_batch(call, &queue, RequestClass::Receive, received.len());
     call.keep(received.iter().map(|message| message.permit.clone()));
-    let sources: SmallVec<[Option<QueueArn>; 1]> = received
+    let sources: SmallVec<Option<QueueArn>, 1> = received
         .iter()
         .map(|message| source_of(message, &queue, call))
         .collect();

@@ -56,7 +56,7 @@ pub(super) fn outgoing(
         let stored = message.to_stored(MessageId(id), sender_id);
         (prefix.len() + stored.encoded_len(), prefix, stored)
     });
-    let stored: SmallVec<[_; 1]> = stored.collect();
+    let stored: SmallVec<_, 1> = stored.collect();
     let mut bodies = Vec::with_capacity(stored.iter().map(|(bytes, ..)| bytes).sum());
     for (_, prefix, stored) in &stored {
         bodies.extend_from_slice(prefix);
