@@ -1,4 +1,7 @@
-"""Ports, polling and child processes for the Python suites."""
+"""Ports, polling and child processes for the Python suites.
+
+helm/image/pgo imports this module in the image's build stage, so it has to run on Debian 12's Python 3.11.
+"""
 
 import collections
 import contextlib

@@ -42,10 +42,10 @@ jobs:
         run: sudo rm -rf /usr/local/lib/android /usr/share/dotnet
       - uses: actions/setup-python@v5
         with:
-          python-version: "3.11"
+          python-version-file: .python-version
       - uses: actions/setup-node@v4
         with:
-          node-version: "20"
+          node-version: "26"
       - uses: actions/setup-go@v5
         with:
           go-version-file: cluster-tests/clients/go/go.mod
@@ -53,7 +53,7 @@ jobs:
       - uses: actions/setup-java@v4
         with:
           distribution: temurin
-          java-version: "17"
+          java-version: "25"
       - uses: mamba-org/setup-micromamba@v2
       - name: Install the minimum supported Rust version
         run: .ci/install-rust --component clippy,rustfmt

@@ -22,6 +22,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version-file: .python-version
       - name: Install the compiler
         run: .ci/install-rust
       - name: Simulate new seeds
@@ -40,6 +43,9 @@ jobs:
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
+      - uses: actions/setup-python@v5
+        with:
+          python-version-file: .python-version
       - name: Install the compiler
         run: .ci/install-rust
       # A cache cannot be changed, so each run restores the latest one and saves another.

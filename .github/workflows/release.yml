@@ -63,6 +63,9 @@ jobs:
           persist-credentials: false
           # The previous release is built from its commit.
           fetch-depth: 0
+      - uses: actions/setup-python@v5
+        with:
+          python-version-file: .python-version
       - name: Install the compiler
         run: .ci/install-rust
       - uses: actions/download-artifact@v4

@@ -14,7 +14,7 @@ import time
 import urllib.parse
 from collections.abc import Iterator
 from pathlib import Path
-from typing import Any
+from typing import Any, Self
 from xml.etree import ElementTree
 
 from client import REGION, AccessKey, Client, ResponseError
@@ -85,7 +85,7 @@ class Command(Process):
         )
         return self.child.returncode
 
-    def succeed(self) -> "Command":
+    def succeed(self) -> Self:
         assert self.wait() == 0, f"{self.command}: {self.output()}{self.log()[-3000:]}"
         return self
 
@@ -245,7 +245,7 @@ class Cluster:
         self.nodes = [Node(self.directory / str(number)) for number in range(size)]
         self.processes: dict[Node, Process] = {}
 
-    def __enter__(self) -> "Cluster":  # noqa: PYI034 (Self needs Python 3.11)
+    def __enter__(self) -> Self:
         self.start()
         return self
 

@@ -50,7 +50,8 @@ class Tools:
 
 def build_flush_library(library: Path) -> None:
     source = Path(__file__).with_name("flushes.c")
-    run_tool([require("cc", "build flushes.c"), "-O2", "-Wall", "-shared", "-fPIC", "-o", library, source, "-ldl"])
+    compiler = require("cc", "build flushes.c")
+    run_tool([compiler, "-std=gnu23", "-O2", "-Wall", "-shared", "-fPIC", "-o", library, source, "-ldl"])
 
 
 def install_rabbitmq(cache: Path, client: Path) -> Path:
@@ -87,7 +88,7 @@ class Cluster(ABC):
         """Starts the servers, waits until they are ready, and returns their version."""
 
     @abstractmethod
-    def generate(self, load: Load, flags: str, timeout_seconds: int) -> Generator[str, None, None]:
+    def generate(self, load: Load, flags: str, timeout_seconds: int) -> Generator[str]:
         """Runs the load generator with the flags that all generators share, and yields its output."""
 
     @abstractmethod
@@ -171,7 +172,7 @@ class Hikyaku(Cluster):
         command: Command = [self.tools.hikyaku, *arguments, "--admin", self.admin]
         return subprocess.check_output(command, env={"HOME": str(self.directory)}, text=True)
 
-    def generate(self, load: Load, flags: str, timeout_seconds: int) -> Generator[str, None, None]:
+    def generate(self, load: Load, flags: str, timeout_seconds: int) -> Generator[str]:
         flags += f" --fifo --groups {load.fifo_groups}" if load.fifo_groups else ""
         flags += f" --topic {load.topic}" if load.topic else ""
         flags += " --body-format json" if load.json_bodies else ""
@@ -266,7 +267,7 @@ class RabbitMQ(Cluster):
         script = self.tools.rabbitmq_prefix / "lib/rabbitmq/sbin/rabbitmq-server"
         self.start_server(f"rabbit{node}", [script], self.environment | environment)
 
-    def generate(self, load: Load, flags: str, timeout_seconds: int) -> Generator[str, None, None]:
+    def generate(self, load: Load, flags: str, timeout_seconds: int) -> Generator[str]:
         nodes = ",".join(f"127.0.0.1:{port}" for port in self.amqp_ports)
         command: Command = [self.tools.amqp_client, "--nodes", nodes, "--prefetch", str(load.prefetch), *flags.split()]
         with spawn(command, subprocess.PIPE, {}) as generator:

@@ -91,7 +91,7 @@ class Production(ManyTenants):
                 for number in range(len(self.router_ports)):
                     with closing(self.connection(number)) as connection:
                         connection.call(newest.sqs("ListQueues"))
-            except (BenchmarkError, OSError):
+            except BenchmarkError, OSError:
                 return False
             return True
 
@@ -101,7 +101,8 @@ class Production(ManyTenants):
         if "network" not in self.conditions:
             return peer_ports
         program = self.directory / "delay"
-        run_tool([require("cc", "build delay.c"), "-O2", "-Wall", "-o", program, Path(__file__).with_name("delay.c")])
+        source = Path(__file__).with_name("delay.c")
+        run_tool([require("cc", "build delay.c"), "-std=gnu23", "-O2", "-Wall", "-o", program, source])
         proxy_ports = free_ports(len(peer_ports))
         pairs = [str(port) for pair in zip(proxy_ports, peer_ports, strict=True) for port in pair]
         command: Command = [program, str(ROUND_TRIP_MS * 1_000_000), *pairs]

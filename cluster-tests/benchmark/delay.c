@@ -10,7 +10,6 @@
 #include <err.h>
 #include <errno.h>
 #include <netinet/tcp.h>
-#include <stdbool.h>
 #include <stdlib.h>
 #include <sys/epoll.h>
 #include <sys/prctl.h>
@@ -18,9 +17,9 @@
 #include <time.h>
 #include <unistd.h>
 
-#define SOCKETS_MAX 1024
+constexpr int SOCKETS_MAX = 1024;
 // Per socket and cycle, which allows gigabytes per second.
-#define BUFFER_BYTES (1 << 20)
+constexpr size_t BUFFER_BYTES = 1 << 20;
 
 // Indexed by file descriptor.
 static struct side {
@@ -58,7 +57,7 @@ static void listen_on(int port, int target_port) {
 }
 
 static void accept_from(int listener) {
-    int client = accept(listener, NULL, NULL);
+    int client = accept(listener, nullptr, nullptr);
     if (client < 0) return;
     struct sockaddr_in address = loopback(sides[listener].target_port);
     int server = socket(AF_INET, SOCK_STREAM, 0);
@@ -75,7 +74,7 @@ static void disconnect(int file) {
     int pair[] = {file, sides[file].peer};
     for (int index = 0; index < 2; index++) {
         free(sides[pair[index]].buffer);
-        sides[pair[index]] = (struct side){0};
+        sides[pair[index]] = (struct side){};
         close(pair[index]);
     }
 }
@@ -122,7 +121,7 @@ int main(int count, char **arguments) {
             if (sides[file].target_port) accept_from(file);
             else read_from(file);
         }
-        nanosleep(&(struct timespec){0, round_trip_ns / (is_idle ? 2 : 3)}, NULL);
+        nanosleep(&(struct timespec){0, round_trip_ns / (is_idle ? 2 : 3)}, nullptr);
         has_unwritten = false;
         for (int file = 0; file <= last_socket; file++) has_unwritten |= write_to_peer(file);
     }

@@ -12,7 +12,7 @@
 #include <time.h>
 #include <unistd.h>
 
-#define SLOW_SECONDS 0.01
+constexpr double SLOW_SECONDS = 0.01;
 
 static int (*real_fsync)(int);
 static int (*real_fdatasync)(int);
@@ -21,12 +21,12 @@ static struct {
     int64_t delay_ns;
 } *shared;
 
-__attribute__((constructor)) static void initialize(void) {
+[[gnu::constructor]] static void initialize() {
     const char *path = getenv("FLUSH_COUNT_FILE");
     const char *delay = getenv("FLUSH_DELAY_NS");
     if (!path || !delay) abort();
     int file = open(path, O_RDWR);
-    shared = mmap(NULL, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
+    shared = mmap(nullptr, sizeof *shared, PROT_READ | PROT_WRITE, MAP_SHARED, file, 0);
     if (shared == MAP_FAILED) abort();
     close(file);
     shared->delay_ns = atol(delay);
@@ -34,7 +34,7 @@ __attribute__((constructor)) static void initialize(void) {
     real_fdatasync = dlsym(RTLD_NEXT, "fdatasync");
 }
 
-static double now(void) {
+static double now() {
     struct timespec time;
     clock_gettime(CLOCK_REALTIME, &time);
     return time.tv_sec + time.tv_nsec / 1e9;

@@ -60,7 +60,7 @@ def install_kafka(cache: Path, classes: Path) -> str:
     """Downloads Kafka unless it is in the cache, compiles the load generator, and returns the class path of both."""
     libraries = cache / f"kafka-{KAFKA_VERSION}"
     if not (libraries / "installed").exists():
-        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies"
+        goal = "org.apache.maven.plugins:maven-dependency-plugin:3.11.0:copy-dependencies"
         properties = [f"-Dkafka.version={KAFKA_VERSION}", f"-DoutputDirectory={libraries}"]
         run_tool([require("mvn", "download Kafka"), "--batch-mode", "--quiet", *properties, goal], SOURCES)
         (libraries / "installed").touch()
@@ -109,7 +109,7 @@ class Kafka(Cluster):
         self.waits_for_flush = enabled
         list(self.execute(f"set log.flush.interval.messages {1 if enabled else 2**63 - 1}"))
 
-    def generate(self, load: Load, flags: str, timeout_seconds: int) -> Generator[str, None, None]:
+    def generate(self, load: Load, flags: str, timeout_seconds: int) -> Generator[str]:
         return self.execute(f"run --prefetch {load.prefetch} {flags}", timeout_seconds)
 
     def delete_queues(self) -> None:
@@ -130,7 +130,7 @@ class Kafka(Cluster):
                         total += cpu_seconds(thread)
         return total
 
-    def execute(self, command: str, timeout_seconds: int = START_TIMEOUT_SECONDS) -> Generator[str, None, None]:
+    def execute(self, command: str, timeout_seconds: int = START_TIMEOUT_SECONDS) -> Generator[str]:
         if self.client.poll() is not None:
             raise BenchmarkError(f"the load generator of Kafka has exited:\n{self.client.communicate()[0]}")
         print(command, file=self.client.stdin, flush=True)

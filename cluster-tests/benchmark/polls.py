@@ -10,7 +10,6 @@ from contextlib import ExitStack, closing, contextmanager
 from dataclasses import dataclass, replace
 from pathlib import Path
 from statistics import median
-from typing import TypeVar
 
 from background import background_traffic
 from calls import applied_entries
@@ -36,8 +35,6 @@ SETTLE_SECONDS = 2
 MEMORY_TARGET_KIB = 40
 THROUGHPUT_TARGET = 0.95
 CALLS_TARGET = 2
-
-AnyProduction = TypeVar("AnyProduction", bound=Production)
 
 
 @dataclass(frozen=True)
@@ -110,7 +107,7 @@ class PollBenchmark:
             yield from self.measure_latency()
 
     @contextmanager
-    def cluster(self, kind: type[AnyProduction], without: set[str]) -> Iterator[AnyProduction]:
+    def cluster[T: Production](self, kind: type[T], without: set[str]) -> Iterator[T]:
         with ExitStack() as stack:
             directory = Path(stack.enter_context(tempfile.TemporaryDirectory(dir=self.work)))
             cluster = kind(stack, self.tools, directory, self.conditions - without - {"polls"})

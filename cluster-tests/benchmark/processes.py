@@ -76,7 +76,7 @@ def spawn(
                 process.wait()
 
 
-def read_lines(process: subprocess.Popen[str], timeout_seconds: int, last: str = "") -> Generator[str, None, None]:
+def read_lines(process: subprocess.Popen[str], timeout_seconds: int, last: str = "") -> Generator[str]:
     """Yields a load generator's output until the line `last` or a successful exit. Kills it after the timeout."""
     assert process.stdout is not None
     watchdog = threading.Timer(timeout_seconds, process.kill)

@@ -165,7 +165,8 @@ def check_isolation() -> None:
 
 def check_sidecars() -> None:
     """The manual's sidecar and a plain container reach nodes and routers, behind the server."""
-    values = example("extraInitContainers") | {"extraContainers": [{"name": "{{ .Release.Name }}", "image": "a"}]}
+    values = example("extraInitContainers")
+    values["extraContainers"] = [{"name": "{{ .Release.Name }}", "image": "a"}]
     objects = render("queues", CHART, values=values)
     for workload in (("StatefulSet", "queues"), ("Deployment", "queues-router")):
         pod = find(objects, *workload)["spec"]["template"]["spec"]

@@ -8,7 +8,6 @@ import threading
 from collections import Counter
 from collections.abc import Callable, Sequence
 from concurrent.futures import ThreadPoolExecutor
-from typing import TypeVar
 
 from long_runs.command import Command, run_logged
 from long_runs.executables import digest, executable
@@ -17,10 +16,8 @@ from long_runs.results import COUNTED_KINDS, read_results, record
 # These cases test the checker against a model server, not a cluster.
 CHECKER_CASES = re.compile(r"a_good_server_|_noticed$")
 
-T = TypeVar("T")
 
-
-def take_turn(items: Sequence[T], turn: int) -> T:
+def take_turn[T](items: Sequence[T], turn: int) -> T:
     """Each item once per round. The order changes, because some cases select a variant by `seed % n`."""
     round_number, position = divmod(turn, len(items))
     return random.Random(round_number).sample(items, len(items))[position]

@@ -34,7 +34,7 @@ def request(port: int, method: str, path: str, body: str | None = None, **header
 
 
 class Relay(Process):
-    def __init__(self, servers: "Servers", table: str, *flags: str, **variables: str) -> None:
+    def __init__(self, servers: Servers, table: str, *flags: str, **variables: str) -> None:
         self.metrics_port = free_port()
         command = [BINARY, "outbox", "--table", table, "--metrics-listen", f"127.0.0.1:{self.metrics_port}", *flags]
         if not any(flag.startswith("--endpoint-url") for flag in flags) and "AWS_ENDPOINT_URL_SQS" not in variables:
@@ -52,7 +52,7 @@ class Relay(Process):
 class Session:
     """A connection that stays open between statements."""
 
-    def __init__(self, servers: "Servers") -> None:
+    def __init__(self, servers: Servers) -> None:
         command = ["psql", "-XAtq", "-v", "ON_ERROR_STOP=1", "-o", os.devnull, servers.url]
         pipe = subprocess.PIPE
         self.child = subprocess.Popen(command, stdin=pipe, stdout=pipe, env=servers.environment, text=True)
@@ -68,7 +68,7 @@ class Session:
 class PgBouncer(Process):
     """In transaction mode."""
 
-    def __init__(self, servers: "Servers") -> None:
+    def __init__(self, servers: Servers) -> None:
         self.port = free_port()
         self.url = f"postgres://app@127.0.0.1:{self.port}/postgres"
         self.settings = servers.directory / f"pgbouncer-{self.port}.ini"
@@ -94,7 +94,7 @@ class Postgres(Process):
 class Replica(Postgres):
     """A streaming replica, which starts with the primary's present contents."""
 
-    def __init__(self, servers: "Servers") -> None:
+    def __init__(self, servers: Servers) -> None:
         self.port = free_port()
         self.url = f"postgres://app@127.0.0.1:{self.port}/postgres?sslmode=disable"
         directory = f"replica-{self.port}"

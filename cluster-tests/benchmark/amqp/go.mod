@@ -1,5 +1,5 @@
 module amqpbench
 
-go 1.24
+go 1.27
 
 require github.com/rabbitmq/amqp091-go v1.17.0

@@ -15,6 +15,7 @@
     <dependency>
       <groupId>org.slf4j</groupId>
       <artifactId>slf4j-simple</artifactId>
+      <!-- The version of the slf4j-api that Kafka uses. -->
       <version>1.7.36</version>
     </dependency>
   </dependencies>
