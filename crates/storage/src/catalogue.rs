@@ -131,6 +131,15 @@ impl Catalogue {
     }
 }
 
+/// The free space that new files with these pairs need, with a margin.
+fn space_for(pairs: &Pairs) -> u64 {
+    let pair_bytes: usize = pairs
+        .iter()
+        .map(|(key, value)| key.len() + value.len())
+        .sum();
+    pair_bytes as u64 * SLED_OVERHEAD + TOLERATED_GARBAGE_BYTES
+}
+
 /// A pair's key on disk: the revision has the empty prefix 0, pairs have 1.
 fn key_of(key: &[u8]) -> Vec<u8> {
     [&[1], key].concat()
@@ -181,15 +190,45 @@ impl Catalogue {
         self.flush()?;
         // The limit grows with the file, so the cost of a rewrite stays in proportion to the writes before it.
         if self.file.metadata()?.len() > self.compact_bytes * 3 / 2 + TOLERATED_GARBAGE_BYTES {
-            self.replace(revision, self.load()?)?;
+            self.rewrite(revision)?;
         }
         Ok(())
     }
 
+    /// Removes the garbage, unless the disk lacks the space for new files.
+    fn rewrite(&mut self, revision: u64) -> Result<(), CatalogueError> {
+        let pairs = self.load()?;
+        let free_bytes = self.free_bytes()?;
+        if free_bytes < space_for(&pairs) {
+            // The next attempt waits until the file has grown again.
+            self.compact_bytes = self.file.metadata()?.len();
+            return Ok(());
+        }
+        self.replace_within(free_bytes, revision, pairs)
+    }
+
+    fn free_bytes(&self) -> std::io::Result<u64> {
+        let volume = rustix::fs::fstatvfs(&self.file)?;
+        Ok(volume.f_bavail.saturating_mul(volume.f_frsize))
+    }
+
     /// Replaces everything with these pairs, in new files. A crash before the end leaves an empty catalogue.
     ///
-    /// New files also end the errors that sled returns after any failed write.
-    pub fn replace(&mut self, revision: u64, mut pairs: Pairs) -> Result<(), CatalogueError> {
+    /// New files also end the errors that sled returns after any failed write. If the disk lacks the space for new files,
+    /// this fails and leaves the old files.
+    pub fn replace(&mut self, revision: u64, pairs: Pairs) -> Result<(), CatalogueError> {
+        self.replace_within(self.free_bytes()?, revision, pairs)
+    }
+
+    fn replace_within(
+        &mut self,
+        free_bytes: u64,
+        revision: u64,
+        mut pairs: Pairs,
+    ) -> Result<(), CatalogueError> {
+        if free_bytes < space_for(&pairs) {
+            return Err(std::io::Error::from(std::io::ErrorKind::StorageFull).into());
+        }
         *self = Catalogue::recreate(&self.dir)?;
         // In key order, a page is complete before it leaves the cache. A batch would write its keys in random order.
         pairs.sort_by(|(left, _), (right, _)| left.cmp(right));
@@ -275,6 +314,21 @@ mod tests {
             catalogue.load().unwrap(),
             [pair("a", "1"), pair("b", "2"), pair("c", "3")]
         );
+    }
+
+    #[test]
+    fn a_replacement_that_does_not_fit_leaves_the_old_pairs() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut catalogue = Catalogue::open(dir.path()).unwrap();
+        catalogue.apply(9, vec![pair("old", "1")], vec![]).unwrap();
+        let error = catalogue
+            .replace_within(4096, 10, vec![pair("new", "2")])
+            .unwrap_err();
+        assert!(error.is_disk_full(), "{error}");
+        drop(catalogue);
+        let catalogue = Catalogue::open(dir.path()).unwrap();
+        assert_eq!(catalogue.revision().unwrap(), 9);
+        assert_eq!(catalogue.load().unwrap(), [pair("old", "1")]);
     }
 
     #[test]
