@@ -106,6 +106,9 @@ fn grantees(policy: &str) -> Vec<Grantee> {
     if !policy.contains("role") && !policy.contains("\\u") {
         return Vec::new();
     }
+    // serde_json rejects a raw value that contains one of its private keys, which begin with `$`, although a valid policy
+    // may contain such a key. The replacement moves no byte, and changes no role, because role names have neither character.
+    let policy = &policy.replace('$', "%").replace("\\u0024", "\\u0025");
     let statements = element(policy, "Statement", 2).into_iter().flat_map(items);
     let principals = statements.filter_map(granted_principals).flat_map(items);
     let grantees = principals.filter_map(|principal| {

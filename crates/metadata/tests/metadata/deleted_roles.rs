@@ -62,6 +62,16 @@ fn every_spelling_of_the_role_loses_its_grants() {
 }
 
 #[test]
+fn a_private_key_of_the_json_library_does_not_hide_a_grant() {
+    for dollar in ["$", r"\u0024"] {
+        let action =
+            format!(r#""Action": {{"{dollar}serde_json::private::RawValue": "\"*\""}}, "Sid""#);
+        let with_key = |grantee: &str| policy(grantee).replace(r#""Sid""#, &action);
+        assert_eq!(after_deletion(LEVEL, &with_key(ROLE)), with_key(DELETED));
+    }
+}
+
+#[test]
 fn other_principals_and_invalid_policies_are_unchanged() {
     for text in [
         policy("arn:aws:iam::000000000002:role/orders"),
