@@ -47,6 +47,12 @@ class Lambda(WorkerTest):
         worker.send_signal(signal.SIGINT)
         self.assert_exit(worker, 0)
 
+    def test_a_handler_may_use_huge_pages(self):
+        handler = ["--", "sh", "-c", "grep THP_enabled /proc/self/status; exec sleep 600"]
+        self.worker(fresh_queue(), "--concurrency 1", handler)
+        self.until(lambda: re.search(r"THP_enabled:\s+\d", self.log()))
+        self.assertRegex(self.log(), r"THP_enabled:\s+1")
+
     def test_large_bodies_and_binary_attributes_arrive_in_events_of_limited_size(self):
         queue, dead = with_dead_letters(1)
         # Each is 2 MiB in JSON, so two fit into an event.

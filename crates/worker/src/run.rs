@@ -59,6 +59,9 @@ pub async fn run(
     watchdog: Command,
     sdk_variables: Vec<(&'static str, String)>,
 ) -> Result<(), WorkerError> {
+    // The allocator of this binary turns huge pages off for the process, and handlers would inherit that setting.
+    #[cfg(target_os = "linux")]
+    rustix::thread::disable_transparent_huge_pages(false).ok();
     let listener = OptionFuture::from(options.metrics_listen.map(TcpListener::bind)).await;
     let listener = listener
         .transpose()
