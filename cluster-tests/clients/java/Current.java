@@ -62,9 +62,9 @@ class Current {
         var received = SQS.receiveMessage(
                 it -> it.queueUrl(url).waitTimeSeconds(5).messageAttributeNames("All")).messages();
         is(1, received.size());
-        is("\"飛脚\"\r\n", received.get(0).body());
-        is("1000", received.get(0).messageAttributes().get("n").stringValue());
-        SQS.deleteMessage(it -> it.queueUrl(url).receiptHandle(received.get(0).receiptHandle()));
+        is("\"飛脚\"\r\n", received.getFirst().body());
+        is("1000", received.getFirst().messageAttributes().get("n").stringValue());
+        SQS.deleteMessage(it -> it.queueUrl(url).receiptHandle(received.getFirst().receiptHandle()));
         try {
             SQS.getQueueUrl(it -> it.queueName("none"));
             throw new AssertionError("there is a queue");
@@ -123,7 +123,7 @@ class Current {
         String id = SNS.publish(it -> it.topicArn(topic).message("{\"city\":\"大坂\"}")).messageId();
         List<String> received = bodies(url);
         is(1, received.size());
-        var envelope = JsonNode.parser().parse(received.get(0)).asObject();
+        var envelope = JsonNode.parser().parse(received.getFirst()).asObject();
         is(id, envelope.get("MessageId").asString());
         is("{\"city\":\"大坂\"}", envelope.get("Message").asString());
         SNS.deleteTopic(it -> it.topicArn(topic));
@@ -177,7 +177,7 @@ class Current {
         var ttl = number("Hikyaku.TtlSeconds", "1");
         SQS.sendMessage(it -> it.queueUrl(url).messageBody("expires").messageAttributes(ttl));
         var letter = SQS.receiveMessage(it -> it.queueUrl(dead).waitTimeSeconds(20).messageAttributeNames("All")
-                .messageSystemAttributeNamesWithStrings("Hikyaku.DeadLetterReason")).messages().get(0);
+                .messageSystemAttributeNamesWithStrings("Hikyaku.DeadLetterReason")).messages().getFirst();
         is(ttl, letter.messageAttributes());
         is(Map.of("Hikyaku.DeadLetterReason", "Expired"), letter.attributesAsStrings());
 
@@ -186,7 +186,7 @@ class Current {
         SQS.sendMessage(it -> it.queueUrl(url).messageBody("routine"));
         SQS.sendMessage(it -> it.queueUrl(url).messageBody("urgent").messageAttributes(priority));
         var urgent = SQS.receiveMessage(it -> it.queueUrl(url).visibilityTimeout(0).messageAttributeNames("All"));
-        is(priority, urgent.messages().get(0).messageAttributes());
+        is(priority, urgent.messages().getFirst().messageAttributes());
         // The urgent one waits out its backoff.
         is(List.of("routine"), bodies(url));
 

@@ -56,7 +56,7 @@ class Old {
         var received = sqs.receiveMessage(
                 new ReceiveMessageRequest(url).withWaitTimeSeconds(5).withMessageAttributeNames("All"));
         is(1, received.getMessages().size());
-        var message = received.getMessages().get(0);
+        var message = received.getMessages().getFirst();
         is("a+b & \"飛脚\"\r\n", message.getBody());
         is("Kanbei", message.getMessageAttributes().get("runner").getStringValue());
         sqs.deleteMessage(url, message.getReceiptHandle());
