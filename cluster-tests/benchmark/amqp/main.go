@@ -53,11 +53,9 @@ func check(err error) {
 func inParallel(count int, work func(number int)) {
 	var group sync.WaitGroup
 	for number := range count {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			work(number)
-		}()
+		})
 	}
 	group.Wait()
 }

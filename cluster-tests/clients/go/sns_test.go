@@ -103,8 +103,7 @@ func TestAFifoTopicDeliversABatchRawAndInOrder(t *testing.T) {
 func TestAMissingTopicIsATypedError(t *testing.T) {
 	missing := *topic(t, "", nil) + "-missing"
 	_, err := topics.Publish(t.Context(), &sns.PublishInput{TopicArn: &missing, Message: aws.String("m")})
-	var notFound *types.NotFoundException
-	if !errors.As(err, &notFound) {
+	if _, ok := errors.AsType[*types.NotFoundException](err); !ok {
 		t.Fatalf("got %v", err)
 	}
 }

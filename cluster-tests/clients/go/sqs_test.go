@@ -132,8 +132,7 @@ func TestAThousandMessagesTakeOneRequestOfEachAction(t *testing.T) {
 
 func TestErrorsHaveTheirTypes(t *testing.T) {
 	_, err := client.GetQueueUrl(context.Background(), &sqs.GetQueueUrlInput{QueueName: aws.String("none")})
-	var missing *types.QueueDoesNotExist
-	if !errors.As(err, &missing) {
+	if _, ok := errors.AsType[*types.QueueDoesNotExist](err); !ok {
 		t.Fatal(err)
 	}
 	_, err = client.DeleteMessage(context.Background(), &sqs.DeleteMessageInput{
