@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use hikyaku_chaos::history::{History, Mark};
 use hikyaku_cluster_tests::forgotten_time::ForgottenTime;
+use hikyaku_queue::PartitionId;
 use hikyaku_storage::{CrashKind, Hang, Operation, SimDisk};
 use rand::RngExt;
 use rand::rngs::StdRng;
@@ -85,6 +86,10 @@ pub struct Place {
     has_skewed_clock: bool,
     /// The servers that bootstrap the cluster and have never been ready.
     unready_founders: Vec<&'static str>,
+    /// The partitions that have had a leader, until `has_every_partition_served`.
+    served_partitions: BTreeSet<PartitionId>,
+    /// A node can be ready before that, if the partition's first node stops early.
+    has_every_partition_served: bool,
     /// Whether a clock went wrong while a group may not have had its first leader.
     has_wrong_clock_at_bootstrap: bool,
     /// The disk as it was when `LostWrites` began.
@@ -131,6 +136,8 @@ impl Place {
             joined: false,
             has_skewed_clock: false,
             unready_founders: founders.to_vec(),
+            served_partitions: BTreeSet::new(),
+            has_every_partition_served: false,
             has_wrong_clock_at_bootstrap: false,
             before_loss: None,
             before_damage: BTreeMap::new(),
@@ -255,7 +262,8 @@ impl Place {
                 let off_ms = machine.clocks().jump(sim.elapsed(), by_ms, ppm);
                 let drift_ms = LONGEST_RUN.as_secs() * ppm.unsigned_abs() / 1_000;
                 self.has_skewed_clock |= off_ms.unsigned_abs() <= ACCEPTED_SKEW_MS + drift_ms;
-                self.has_wrong_clock_at_bootstrap |= !self.unready_founders.is_empty();
+                self.has_wrong_clock_at_bootstrap |=
+                    !self.unready_founders.is_empty() || !self.has_every_partition_served;
             }
             Change::Begins(Fault::Sleep) => {
                 let Some(recorder) = self.slot.get() else {
@@ -500,6 +508,19 @@ impl Place {
         self.machines[server].died(crash);
     }
 
+    fn note_served_partitions(&mut self) {
+        for node in self.machines.values().filter_map(|machine| machine.node()) {
+            let replicas = node.partitions().into_iter();
+            let serving = replicas.filter(|replica| replica.leadership().serving);
+            self.served_partitions
+                .extend(serving.map(|replica| replica.partition()));
+            if let Some(cluster) = node.catalogue().cluster() {
+                self.has_every_partition_served |=
+                    self.served_partitions.len() >= cluster.partitions as usize;
+            }
+        }
+    }
+
     /// Looks for processes that ended, or that a disk has ended.
     pub fn watch(&mut self, sim: &mut Sim<'_>, faults: &mut Faults) {
         let now = self.now(sim);
@@ -507,6 +528,9 @@ impl Place {
             let node = self.machines[server].node();
             !node.is_some_and(|node| node.is_ready())
         });
+        if !self.has_every_partition_served {
+            self.note_served_partitions();
+        }
         for server in HOSTS.iter().copied().take(self.machines.len()) {
             let machine = Arc::clone(&self.machines[server]);
             let aborted = machine.disk().aborted();

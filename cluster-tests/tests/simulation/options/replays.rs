@@ -82,6 +82,15 @@ impl History {
             .map(|(number, _)| *number)
     }
 
+    /// Whether a message is dated long before another message of its batch, or of an earlier batch.
+    ///
+    /// A new partition that has started from a wrong clock can hold the correction while the other partitions hold nothing.
+    fn is_from_held_partition(&self, number: usize) -> bool {
+        let sent_ms = self.originals[&number].number("SentTimestamp");
+        let mut not_later = self.originals.range(..(number / BATCH + 1) * BATCH);
+        not_later.any(|(_, other)| other.number("SentTimestamp") > sent_ms + SHORT_OUTAGE_MS_MAX)
+    }
+
     /// Starts the replay of the period from one message to another. A queue is replayed only once.
     pub async fn start_replay(&self, client: &mut Client, bounds: (usize, usize), rate: u32) {
         let period = self.period(bounds);
@@ -134,12 +143,13 @@ impl History {
         let originals = originals.filter(|(_, it)| period.contains(&it.number("SentTimestamp")));
         let mut numbers: Vec<usize> = originals.map(|(number, _)| *number).collect();
         let has_wrong_start = replay.started_ms > period.end() + SHORT_OUTAGE_MS_MAX;
-        if has_wrong_start && !client.slept.counted_from().is_zero() {
-            // During a hold, the real time of the last messages before the period may lie in it.
-            let surplus = (replay.copied as usize).saturating_sub(numbers.len());
-            numbers.extend(self.latest_before(*period.start()).take(surplus));
-            numbers.sort_unstable();
-        }
+        let is_cluster_held = has_wrong_start && !client.slept.counted_from().is_zero();
+        // During a hold, the real time of the last messages before the period may lie in it.
+        let earlier = self.latest_before(*period.start());
+        let held = earlier.filter(|number| is_cluster_held || self.is_from_held_partition(*number));
+        let surplus = (replay.copied as usize).saturating_sub(numbers.len());
+        numbers.extend(held.take(surplus));
+        numbers.sort_unstable();
         let sent_ms = self
             .originals
             .values()
