@@ -151,6 +151,9 @@ impl RaftConfig {
             max_in_snapshot_log_to_keep: u64::MAX,
             // A restarted leader must not campaign before it has been checked for staleness (`old_copy`).
             enable_leader_restore: Some(false),
+            // A follower on an old image can return to a leader that has kept running (`old_copy`). That leader must
+            // forget what the follower had acknowledged, or it would never resend those entries.
+            allow_log_reversion: Some(true),
             ..Config::default()
         };
         config

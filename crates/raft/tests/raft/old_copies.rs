@@ -197,6 +197,35 @@ async fn a_cluster_of_old_images_starts_from_the_most_complete_one() {
     until("it follows again", || total(&back) == 40).await;
 }
 
+/// The leader keeps running, so it still counts the entries that both followers have lost.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_running_leader_resends_what_two_old_images_lack() {
+    let (setup, disks) = (Setup::default(), disks());
+    let mut members = led_by_the_first(&setup, &disks).await;
+    add_some(&members[0], 10).await;
+    all_have(&members, 10).await;
+    let images = [&disks[1], &disks[2]].map(|disk| Arc::new(disk.image()));
+    add_some(&members[0], 10).await;
+    all_have(&members, 20).await;
+    tokio::time::sleep(REMEMBERED).await;
+    let term = members[0].groups[0].leadership().term;
+    for id in [3, 2] {
+        let member = members.pop().expect("three");
+        cut(&setup, id, member, &disks[id as usize - 1]);
+    }
+    tokio::time::sleep(LONG).await;
+
+    for (id, image) in (2..).zip(&images) {
+        members.push(setup.start(id, image).await);
+    }
+
+    all_have(&members, 20).await;
+    // With debug assertions, a panic of the leader's core would also lead here, after an election.
+    assert_eq!(members[0].groups[0].leadership().term, term);
+    add_some(&members[0], 10).await;
+    all_have(&members, 30).await;
+}
+
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn restarts_and_power_cuts_under_load_make_no_replica_old() {
     let (setup, mut disks) = (Setup::default(), disks());
