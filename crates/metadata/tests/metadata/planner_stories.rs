@@ -2,8 +2,8 @@
 
 use crate::world::World;
 use hikyaku_metadata::{
-    AbandonReason, GroupKey, NodeState, PlacementLimits, ReplicaId, Reply, Role, Step,
-    founding_placement,
+    AbandonReason, Command, GroupKey, NodeState, PlacementLimits, ReplicaDamaged, ReplicaId,
+    ReplicaPromoted, Reply, Role, StartMove, Step, founding_placement,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -330,6 +330,46 @@ fn a_voter_that_cannot_be_spared_any_more_stays() {
     world.settle();
     assert!(world.has_everywhere(2));
     assert_eq!(world.nodes_of(group), [2, 3], "the dead one went instead");
+}
+
+#[test]
+fn the_only_intact_replica_stays_if_its_promoted_successor_is_damaged() {
+    let mut world = founded(&[(1, "")]);
+    world.set_replication(1);
+    world.join(2, "");
+    let group = GroupKey::Metadata;
+    let successor = ReplicaId(100);
+    let version = world.cluster.metadata.replicas(group).unwrap().version;
+    let commands = [
+        Command::StartMove(StartMove {
+            group,
+            version,
+            add: Some((successor, 2)),
+            remove: Some(ReplicaId(1)),
+        }),
+        Command::ReplicaPromoted(ReplicaPromoted {
+            group,
+            replica: successor,
+            version: version + 1,
+        }),
+        Command::ReplicaDamaged(ReplicaDamaged {
+            group,
+            replica: successor,
+        }),
+    ];
+    for command in commands {
+        world.cluster.ask(1, command);
+    }
+    let replicas = world.cluster.metadata.replicas(group).unwrap();
+    assert_eq!(replicas.version, version + 3);
+    assert!(replicas.next_voters().is_empty());
+
+    let abandonment = Step::Abandon {
+        group,
+        version: replicas.version,
+        reason: AbandonReason::VoterNeeded,
+    };
+    assert!(world.plan().contains(&abandonment), "{:?}", world.plan());
 }
 
 #[test]

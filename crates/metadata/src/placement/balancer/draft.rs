@@ -104,8 +104,10 @@ impl<'a> Draft<'a> {
                 }
                 (None, None) => None,
             };
+            // The last intact replica stays without a majority too, because the group then shrinks to that replica.
+            let would_leave_no_voter = replicas.next_voters().is_empty();
             if let Some(reason) = reason
-                && has_majority(replicas, self.seen, self.limits)
+                && (would_leave_no_voter || has_majority(replicas, self.seen, self.limits))
             {
                 let (group, version) = (*group, replicas.version);
                 self.steps.push(Step::Abandon {
