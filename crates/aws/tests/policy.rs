@@ -33,6 +33,15 @@ fn refused(text: &str) -> String {
     }
 }
 
+/// The deletion of a role would not find a principal in such a string.
+#[test]
+fn a_private_key_of_the_json_library_does_not_turn_a_string_into_a_principal() {
+    let principal = json!({ "AWS": "arn:aws:iam::111111111111:role/r" });
+    let wrapped = json!({ "$serde_json::private::RawValue": principal.to_string() });
+    assert!(ResourcePolicy::parse(&with("Principal", principal)).is_ok());
+    assert!(ResourcePolicy::parse(&with("Principal", wrapped)).is_err());
+}
+
 #[test]
 fn what_aws_takes_is_taken() {
     let one = json!({ "Statement": statement() }).to_string();

@@ -56,6 +56,14 @@ fn the_stored_form_of_an_encrypted_input_is_pinned() {
 }
 
 #[test]
+fn a_stored_target_decodes_although_a_parameter_has_a_private_key_of_the_json_library() {
+    let parameters = r#""HttpParameters":{"a":1,"$serde_json::private::RawValue":"x"}"#;
+    let target = StoredTarget::decode(&format!(r#"1:{{"Id":"i","Arn":"a",{parameters}}}"#));
+    let stored = target.as_ref().unwrap().encode();
+    assert_eq!(StoredTarget::decode(&stored), target);
+}
+
+#[test]
 fn a_transformer_has_up_to_100_distinct_names() {
     let parse = |names: Vec<u32>| {
         let paths: Vec<_> = names

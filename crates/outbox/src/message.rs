@@ -3,7 +3,6 @@
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
-use serde_json::value::RawValue;
 
 use crate::row::{Outcome, Row};
 
@@ -160,13 +159,15 @@ impl Attribute {
 }
 
 fn attributes(json: &str) -> Result<BTreeMap<String, Attribute>, InvalidRow> {
-    let members: Option<BTreeMap<String, &RawValue>> =
-        serde_json::from_str(json).map_err(|_| InvalidRow::Attributes)?;
-    let parse = |(name, value): (String, &RawValue)| match Attribute::parse(value.get()) {
+    if json.trim_ascii() == "null" {
+        return Ok(BTreeMap::new());
+    }
+    let members = hikyaku_json_slices::members(json).map_err(|_| InvalidRow::Attributes)?;
+    let parse = |(name, value): (String, &str)| match Attribute::parse(value) {
         Some(attribute) => Ok((name, attribute)),
         None => Err(InvalidRow::Attribute(name)),
     };
-    members.into_iter().flatten().map(parse).collect()
+    members.into_iter().map(parse).collect()
 }
 
 #[cfg(test)]

@@ -1,12 +1,11 @@
 //! The universal targets, whose input is the JSON request of an action that sends.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 
 use hikyaku_aws::constraint::is_name;
 use hikyaku_aws::protocol::json::from_json;
 use hikyaku_aws::protocol::members::{Integer, Members};
 use serde::Deserialize;
-use serde_json::value::RawValue;
 
 use crate::schedule::UnreadableSchedule;
 use crate::target::TargetKind;
@@ -106,9 +105,11 @@ impl Universal {
         let Some(member) = self.entries else {
             return Ok(vec![(parse(input)?, input.to_owned())]);
         };
-        let (request, members): (Entry<'_>, BTreeMap<String, &RawValue>) =
-            (parse(input)?, parse(input)?);
-        let entries: Vec<&RawValue> = parse(members.get(member).map_or("[]", |list| list.get()))?;
+        let request: Entry<'_> = parse(input)?;
+        let members = hikyaku_json_slices::members(input)
+            .map_err(|_| UnreadableSchedule::because("the request must be a JSON object"))?;
+        let entries = hikyaku_json_slices::items(members.get(member).unwrap_or(&"[]"))
+            .map_err(|_| UnreadableSchedule::because(format_args!("{member} must be a list")))?;
         if !(1..=ENTRIES_MAX).contains(&entries.len()) {
             return Err(UnreadableSchedule::because(format_args!(
                 "{member} must have 1 to {ENTRIES_MAX} entries"
@@ -124,11 +125,11 @@ impl Universal {
         let requests = entries.into_iter().map(|json| {
             let entry = if self.kind == TargetKind::Bus {
                 Entry {
-                    event: parse(json.get())?,
+                    event: parse(json)?,
                     ..Entry::default()
                 }
             } else {
-                let BatchEntry { id } = parse(json.get())?;
+                let BatchEntry { id } = parse(json)?;
                 if !is_name(&id) || id.contains('.') || id.len() > ID_MAX || !ids.insert(id) {
                     return Err(UnreadableSchedule::because(
                         "each entry needs a valid Id of its own",
@@ -137,7 +138,7 @@ impl Universal {
                 Entry {
                     queue_url: request.queue_url.clone(),
                     topic_arn: request.topic_arn.clone(),
-                    ..parse(json.get())?
+                    ..parse(json)?
                 }
             };
             Ok((

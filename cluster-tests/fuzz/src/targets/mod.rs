@@ -8,6 +8,7 @@ mod filters;
 mod frames;
 mod handler_responses;
 mod handles;
+mod json_slices;
 mod metadata;
 mod metadata_conditions;
 mod metadata_events;
@@ -59,6 +60,7 @@ pub const TARGETS: &[Target] = &[
     web_identity::SESSION_STATES,
     names::NAMES,
     policies::POLICIES,
+    json_slices::SLICES,
     trace_headers::HEADERS,
     handles::RECEIPT_HANDLES,
     handles::STORED_MESSAGES,

@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use tonic::{Code, Status};
 
 use super::conditions::{Conditions, entity_tag};
-use super::output::Output;
+use super::output::{Output, json_response};
 use crate::audit::AuditTarget;
 use crate::operation::{Handler, Operation};
 use crate::operations::change::precondition_failed;
@@ -109,6 +109,6 @@ fn respond(output: impl Output, version: Option<u64>) -> Response {
     let headers = AppendHeaders(version.map(|version| (ETAG, entity_tag(version))));
     match output.status() {
         StatusCode::NO_CONTENT => StatusCode::NO_CONTENT.into_response(),
-        status => (status, headers, axum::Json(output)).into_response(),
+        status => (status, headers, json_response(&output)).into_response(),
     }
 }

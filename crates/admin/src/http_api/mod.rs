@@ -103,7 +103,7 @@ fn method_not_allowed(method: &Method, allowed: &str) -> Response {
 }
 
 fn error_response(error: HttpError) -> Response {
-    (error.status, axum::Json(error)).into_response()
+    (error.status, output::json_response(&error)).into_response()
 }
 
 fn with_headers(mut response: Response) -> Response {

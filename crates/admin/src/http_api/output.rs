@@ -3,6 +3,8 @@
 use std::collections::BTreeMap;
 
 use axum::http::StatusCode;
+use axum::http::header::CONTENT_TYPE;
+use axum::response::{IntoResponse, Response};
 use hikyaku_admin_api::v1::{self, Page};
 use serde::Serialize;
 use serde_json::{Value, json};
@@ -94,4 +96,10 @@ where
         page["properties"]["items"]["items"] = schemas.reference::<T>();
         Some(schemas.add(format!("{}Page", T::name()), page))
     }
+}
+
+/// A response whose body is this value as JSON.
+pub(super) fn json_response(value: &impl Serialize) -> Response {
+    let body = serde_json::to_vec(value).expect("the keys of the API's maps are strings");
+    ([(CONTENT_TYPE, "application/json")], body).into_response()
 }

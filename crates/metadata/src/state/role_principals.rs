@@ -4,11 +4,10 @@
 //! replaced by one that every release parses and that no role can have. The rest of the text stays as it is.
 //! Replicas must agree on the result, so a change of these rules needs a format level.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use hikyaku_queue::QueueId;
-use serde_json::value::RawValue;
 
 use crate::catalogue::Records;
 use crate::record::grant::GrantKey;
@@ -106,9 +105,6 @@ fn grantees(policy: &str) -> Vec<Grantee> {
     if !policy.contains("role") && !policy.contains("\\u") {
         return Vec::new();
     }
-    // serde_json rejects a raw value that contains one of its private keys, which begin with `$`, although a valid policy
-    // may contain such a key. The replacement moves no byte, and changes no role, because role names have neither character.
-    let policy = &policy.replace('$', "%").replace("\\u0024", "\\u0025");
     let statements = element(policy, "Statement", 2).into_iter().flat_map(items);
     let principals = statements.filter_map(granted_principals).flat_map(items);
     let grantees = principals.filter_map(|principal| {
@@ -151,16 +147,12 @@ fn element<'a>(json: &'a str, name: &str, position: usize) -> Option<&'a str> {
 
 /// A member of a JSON object, as a slice of the object's text.
 fn member<'a>(object: &'a str, name: &str) -> Option<&'a str> {
-    let mut members: BTreeMap<String, &RawValue> = serde_json::from_str(object).ok()?;
-    members.remove(name).map(RawValue::get)
+    hikyaku_json_slices::members(object).ok()?.remove(name)
 }
 
 /// The items of a JSON array, as slices of its text. Any other value is the only item.
 fn items(json: &str) -> Vec<&str> {
-    match serde_json::from_str::<Vec<&RawValue>>(json) {
-        Ok(items) => items.into_iter().map(RawValue::get).collect(),
-        Err(_) => vec![json],
-    }
+    hikyaku_json_slices::items(json).unwrap_or_else(|_| vec![json])
 }
 
 fn string(json: &str) -> Option<String> {
