@@ -27,7 +27,7 @@ use turmoil::net::TcpListener;
 
 use super::ports::{ClientListener, MachineClocks, NodeClock, SimulatedNet};
 use super::site::{Site, host};
-use super::{admin_port, rare_paths, spread_changes};
+use super::{admin_port, rare_paths, reverted_logs, spread_changes};
 
 /// Between two looks whether a node is to leave.
 const LOOK: Duration = Duration::from_millis(500);
@@ -216,6 +216,7 @@ impl Machine {
             // It may have been full at that time.
             image.set_capacity(None);
             self.replace_disk(image);
+            reverted_logs::note_restored_image();
         }
     }
 

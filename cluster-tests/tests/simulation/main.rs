@@ -55,6 +55,7 @@ mod rare_paths;
 mod receive_path;
 mod replicas;
 mod retry;
+mod reverted_logs;
 mod router_polls;
 mod runner;
 mod scenarios;
@@ -155,6 +156,8 @@ const CASES: &[Case] = cases! {
         |seed| power::all_nodes_lose_power(seed, power::Flushes::Failed);
     "long::scenario_a_stale_volume_does_not_elect_a_node_that_lacks_messages" =>
         power::a_node_returns_stale;
+    "long::scenario_a_running_leader_repairs_two_stale_volumes" =>
+        power::two_nodes_return_stale, fires "RevertedLogs";
     "long::scenario_a_log_that_lost_its_end_does_not_elect_a_node_that_lacks_messages" =>
         power::a_node_returns_with_a_short_log;
     "long::scenario_a_step_of_most_clocks_deletes_nothing_and_delivers_nothing_early" =>

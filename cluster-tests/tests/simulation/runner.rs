@@ -22,7 +22,7 @@ use tracing_subscriber::util::SubscriberInitExt;
 use tracing_subscriber::{Layer, Registry};
 
 use crate::arguments::Arguments;
-use crate::rare_paths;
+use crate::{rare_paths, reverted_logs};
 
 /// Set for a child: the case and its seed, `name 17`.
 const CHILD: &str = "HIKYAKU_SIMULATED";
@@ -173,9 +173,12 @@ fn child_main(cases: &[Case], child: &str) -> ExitCode {
         .unwrap_or_default();
     let log = tracing_subscriber::fmt::layer().with_timer(SimulatedTime);
     let log = log.with_writer(std::io::stderr).with_ansi(false);
-    let subscriber = Registry::default().with(rare_paths::layer());
+    let subscriber = Registry::default()
+        .with(rare_paths::layer())
+        .with(reverted_logs::layer());
     subscriber.with(log.with_filter(filter)).init();
     let outcome = (case.run)(seed);
+    reverted_logs::check();
     rare_paths::print_counts();
     let history = match outcome {
         Outcome::History(history) => history,

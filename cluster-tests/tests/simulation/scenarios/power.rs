@@ -1,4 +1,4 @@
-//! Power cuts that hit all nodes at once, so that only flushed writes survive.
+//! Power cuts that hit most or all nodes at once, so that only flushed writes survive.
 
 use std::io;
 use std::time::Duration;
@@ -7,7 +7,8 @@ use hikyaku_storage::{Fault, Operation};
 
 use super::driver::{Driver, EVENTUALLY};
 use crate::bit_rot::{Loss, newest_segment};
-use crate::runner::Outcome;
+use crate::reverted_logs;
+use crate::runner::{FIRED, Outcome};
 use crate::site::Topology;
 use crate::tenants::{Load, Queue, TENANT_A};
 
@@ -144,6 +145,35 @@ pub fn a_node_returns_with_a_short_log(seed: u64) -> Outcome {
     cluster.run_for(ELECTIONS);
     cluster.start(intact);
     cluster.expect_progress(&cluster.running(), EVENTUALLY);
+    receive_backlog(&mut cluster, topology.router());
+    cluster.finish()
+}
+
+/// Two nodes return with stale volumes to a leader that has kept running, and still counts their lost entries.
+pub fn two_nodes_return_stale(seed: u64) -> Outcome {
+    let topology = Topology::THREE_REPLICAS;
+    let mut cluster = Driver::new(seed, topology);
+    for node in 1..=topology.founders {
+        cluster.machine(node).take_image();
+    }
+    cluster.fill(topology.router(), BACKLOG, (1, 10), 0);
+    cluster.expect_progress(&cluster.running(), EVENTUALLY);
+    // Afterwards the node that keeps running has every acknowledged write.
+    cluster.site.tenants.set_load(Load::Idle);
+    cluster.run_for(PROGRESS_STORED);
+
+    let group = cluster.random_group();
+    let (_, followers) = cluster.roles(group);
+    for node in &followers {
+        cluster.kill(*node);
+        cluster.machine(*node).put_back_image();
+    }
+    cluster.run_for(ELECTIONS);
+    for node in followers {
+        cluster.start(node);
+    }
+    cluster.expect_progress(&cluster.running(), EVENTUALLY);
+    println!("{FIRED}RevertedLogs {}", reverted_logs::count());
     receive_backlog(&mut cluster, topology.router());
     cluster.finish()
 }
