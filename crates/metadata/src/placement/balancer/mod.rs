@@ -6,8 +6,9 @@
 //!
 //! Groups without a majority of living voters are left alone: no placement can repair them. So are
 //! groups with a move under way, unless that move cannot finish: the node of its new replica fails
-//! or is to lose its replicas, or the remaining voters would be no majority. For the other groups,
-//! in this order and within [`PlacementLimits`]:
+//! or is to lose its replicas, or the remaining voters would be no majority. A move that would leave
+//! no voter at all is abandoned even without a majority. For the other groups, in this order and
+//! within [`PlacementLimits`]:
 //!
 //! 1. Replicas on draining and decommissioning nodes move to other nodes. A group with too few replicas
 //!    gets the missing ones first, unless the leaving node is silent.
