@@ -152,14 +152,17 @@ impl Fifo {
         if self.transferred.len() == 0 && self.expiries.is_empty() {
             return Ok(());
         }
-        let untouched: BTreeSet<PackedName> = self.untouched().flat_map(NameRange::names).collect();
-        let exists = |name| self.tracked.get(name).is_some() || untouched.contains(&name);
-        let all = self
-            .transferred
-            .names()
-            .chain(self.expiries.names())
-            .all(exists);
-        all.then_some(())
+        // The set holds the listed names, because a few bytes of untouched ranges can stand for a large backlog.
+        let listed = self.transferred.names().chain(self.expiries.names());
+        let mut missing: BTreeSet<PackedName> = listed
+            .filter(|name| self.tracked.get(*name).is_none())
+            .collect();
+        for name in self.untouched().flat_map(NameRange::names) {
+            missing.remove(&name);
+        }
+        missing
+            .is_empty()
+            .then_some(())
             .ok_or("a transferred or expiring message exists")
     }
 
