@@ -62,17 +62,26 @@ async fn bench_keeps_a_schedule_and_leaves_no_queue() -> anyhow::Result<()> {
     let sends = number(&report, "/send/latency_ms/samples");
     // A machine that is slow sends late, not less.
     let unsent = number(&report, "/unsent_calls");
+    // One send depends on where the window begins, and a tenth on the rounding of its length.
+    let tolerance = 1.1;
     assert!(
-        sends <= due + 1.0 && sends + unsent >= due - 1.0,
+        sends <= due + tolerance && sends + unsent >= due - tolerance,
         "{report:#}"
     );
+    // If the server stalls, all receives and deletes may have begun outside the window, and have no latency.
+    let consumers = number(&report, "/plan/consumers");
+    let parts: &[&str] = if number(&report, "/delete/calls") > 2.0 * consumers {
+        &["send", "receive", "delete", "end_to_end"]
+    } else {
+        &["send", "end_to_end"]
+    };
     for (least, most) in [
         ("p50", "p90"),
         ("p90", "p99"),
         ("p99", "p99_9"),
         ("p99_9", "max"),
     ] {
-        for part in ["send", "receive", "delete", "end_to_end"] {
+        for part in parts {
             let of = |name| number(&report, &format!("/{part}/latency_ms/{name}"));
             assert!(0.0 < of(least) && of(least) <= of(most), "{report:#}");
         }

@@ -193,9 +193,13 @@ impl Schedule {
         self.instant(self.taken.fetch_add(1, Ordering::SeqCst))
     }
 
-    /// Sends that are due and that no producer was free for.
-    pub(crate) fn untaken(&self) -> u64 {
-        self.due.available_permits() as u64
+    /// How many sends were due before `end` and were never begun. The producers must have ended.
+    ///
+    /// The count does not use the permits, because the pacer's thread can lag behind the clock.
+    pub(crate) fn untaken_before(&self, end: u64) -> u64 {
+        let untaken = self.taken.load(Ordering::SeqCst)..;
+        let due = untaken.take_while(|number| self.instant(*number) < end);
+        due.count() as u64
     }
 }
 
@@ -221,13 +225,13 @@ impl Pacer {
         })
     }
 
-    /// Stops it, and gives back how many sends were due and not begun.
-    pub(crate) fn stop(self) -> u64 {
+    /// Stops the thread, and returns its schedule.
+    pub(crate) fn stop(self) -> Arc<Schedule> {
         self.stop.store(true, Ordering::SeqCst);
         if let Err(panic) = self.thread.join() {
             std::panic::resume_unwind(panic);
         }
-        self.schedule.untaken()
+        self.schedule
     }
 }
 
@@ -297,7 +301,14 @@ mod tests {
             let turn = pace.turn(10, &mut stopped).await.unwrap();
             assert_eq!(turn.due, Some(due));
         }
-        assert_eq!(schedule.untaken(), 1);
+        assert_eq!(schedule.untaken_before(250_000_000), 1);
+    }
+
+    #[test]
+    fn sends_are_untaken_even_if_the_pacer_has_not_woken_for_them() {
+        let schedule = Schedule::new(1_000, 10, 100.0);
+        assert_eq!(schedule.untaken_before(1_000), 0);
+        assert_eq!(schedule.untaken_before(250_000_000), 3);
     }
 
     #[test]
@@ -305,10 +316,10 @@ mod tests {
         let clock = Clock::start();
         let schedule = Arc::new(Schedule::new(clock.now(), 1, 1e6));
         let pacer = Pacer::start(clock, Arc::clone(&schedule)).unwrap();
-        while schedule.untaken() < 1_000 {
+        while schedule.due.available_permits() < 1_000 {
             thread::yield_now();
         }
-        let due = pacer.stop();
+        let due = pacer.stop().due.available_permits() as u64;
         assert!(schedule.instant(due - 1) <= clock.now());
     }
 }

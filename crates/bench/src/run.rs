@@ -334,10 +334,12 @@ impl Stages {
         }
         let pacer = self.produce(&mut crew, producers, depth.clone())?;
         let waited = self.measure(&mut crew, interrupts).await?;
+        let ended_at = shared.clock.now();
         let backlog = shared.check().outstanding();
         crew.stop_producers.send_replace(true);
-        let untaken = pacer.map(Pacer::stop);
+        let schedule = pacer.map(Pacer::stop);
         crew.end_producers().await?;
+        let untaken = schedule.map(|schedule| schedule.untaken_before(ended_at));
         if let Some(depth) = depth {
             depth.release();
         }
