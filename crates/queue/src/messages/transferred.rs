@@ -228,11 +228,24 @@ impl TransferredMessages {
 
     /// Adds the bodies of a range's messages to `live`.
     pub fn collect_range(&self, range: NameRange, live: &mut Vec<LiveRun>) {
-        if self.in_range(range).is_empty() {
+        let names = self.in_range(range);
+        if names.is_empty() {
             live.push(LiveRun::from(range));
-        } else {
-            live.extend(range.names().map(|name| LiveRun::from(self.body(name))));
+            return;
         }
+        // What remains of the range, with its first part last.
+        let mut remaining = vec![range];
+        for name in names {
+            while let Some(part) = remaining.pop() {
+                if part.contains(name) {
+                    remaining.extend(part.without(name).rev());
+                    break;
+                }
+                live.push(LiveRun::from(part));
+            }
+            live.push(LiveRun::from(self.body(name)));
+        }
+        live.extend(remaining.into_iter().map(LiveRun::from));
     }
 
     /// Where a message's body lies, moved or not.
@@ -319,4 +332,67 @@ impl TransferredMessages {
 fn read_name(reader: &mut Reader<'_>) -> Result<PackedName, DecodeError> {
     PackedName::from_bits(reader.number("transferred name")?)
         .ok_or(DecodeError::Impossible("transferred name"))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+    use crate::messages::untouched::UntouchedMessages;
+
+    const FIRST_INDEX: u64 = 100;
+
+    /// The entry that has the bodies of all transferred messages.
+    const SOURCE_INDEX: u64 = 7;
+
+    fn names_of(run: LiveRun) -> impl Iterator<Item = PackedName> {
+        (run.first_index..=run.last_index()).flat_map(move |index| {
+            (run.ordinal..run.ordinal + run.count)
+                .map(move |ordinal| PackedName::new(index, ordinal))
+        })
+    }
+
+    proptest! {
+        #[test]
+        fn the_runs_of_a_backlog_grow_only_with_its_transferred_messages(
+            entries in 1..20_u64,
+            count in 1..20_u32,
+            positions in proptest::collection::btree_set(0..60_usize, 0..5),
+        ) {
+            let backlog = LiveRun { first_index: FIRST_INDEX, ordinal: 3, entries, count };
+            let mut untouched = UntouchedMessages::default();
+            let mut transferred = TransferredMessages::default();
+            let mut expected = Vec::new();
+            for (position, name) in names_of(backlog).enumerate() {
+                untouched.push(name, 0);
+                if !positions.contains(&position) {
+                    expected.push(name);
+                    continue;
+                }
+                let account = Transferred {
+                    body: PackedName::new(SOURCE_INDEX, position as u32),
+                    stamp: 0,
+                    sent_at: 0,
+                    first_received_at: 0,
+                    receive_count: 0,
+                    redriven: 0,
+                    source: 0,
+                };
+                expected.push(account.body);
+                transferred.insert(name, account, &Arc::from("source"));
+            }
+
+            let mut live = Vec::new();
+            for range in untouched.iter() {
+                transferred.collect_range(range, &mut live);
+            }
+
+            prop_assert!(live.len() <= untouched.len() + 4 * positions.len());
+            let mut bodies: Vec<PackedName> = live.into_iter().flat_map(names_of).collect();
+            bodies.sort_unstable();
+            expected.sort_unstable();
+            prop_assert_eq!(bodies, expected);
+        }
+    }
 }

@@ -124,7 +124,7 @@ impl NameRange {
 
     /// The range without one of its messages, as up to four ranges in order: the entries before that of the
     /// message, the two parts of its own entry, and the entries after it.
-    fn without(self, name: PackedName) -> impl Iterator<Item = Self> {
+    pub fn without(self, name: PackedName) -> impl DoubleEndedIterator<Item = Self> {
         let (index, ordinal) = (self.first.index(), self.first.ordinal());
         let (entry, nth) = (name.index() - index, name.ordinal() - ordinal);
         let part = move |entry: u64, nth: u32, entries: u64, count: u64| {
