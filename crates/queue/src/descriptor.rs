@@ -50,6 +50,7 @@ pub struct Descriptor {
     /// How many messages may be in flight per slice at one time.
     pub in_flight_limit: u32,
     /// The partitions that the queue uses: each takes sends, and receives ask all of them.
+    /// An active queue has at least one partition.
     pub spread: Vec<PartitionId>,
     /// Partitions that left the spread and may still have messages: they take no sends, and receives
     /// ask them until they are empty.
@@ -267,6 +268,9 @@ impl Descriptor {
             descriptor.check_generations()?;
         }
         reader.finish()?;
+        if descriptor.state == QueueState::Active && descriptor.spread.is_empty() {
+            return Err(DecodeError::Impossible("an active queue with no spread"));
+        }
         Ok(descriptor)
     }
 

@@ -52,20 +52,15 @@ pub fn message_group_partition(
     message_group: &str,
 ) -> PartitionId {
     slot_partition(queue, spread, message_group_slot(message_group))
-        .expect("a queue has at least one partition")
 }
 
-/// The partition that has the message groups of a slot. `None` if the spread is empty, which a log entry can encode.
-pub(crate) fn slot_partition(
-    queue: QueueId,
-    spread: &[PartitionId],
-    slot: u16,
-) -> Option<PartitionId> {
+/// The partition that has the message groups of a slot.
+pub(crate) fn slot_partition(queue: QueueId, spread: &[PartitionId], slot: u16) -> PartitionId {
     let key = mix(queue_key(queue) ^ mix(u64::from(slot) + (1 << 33)));
     let best = spread
         .iter()
         .max_by_key(|partition| score(key, **partition));
-    best.copied()
+    *best.expect("a queue has at least one partition")
 }
 
 /// How much a queue prefers a partition.

@@ -8,7 +8,7 @@ use crate::descriptor::Descriptor;
 use crate::format::Feature;
 use crate::handover::query::{HandoverQuery, Remainders};
 use crate::ids::{PackedName, PartitionId, QueueId};
-use crate::message_groups::{message_group_slot, slot_partition};
+use crate::message_groups::message_group_partition;
 use crate::outbox::commands::Destination;
 use crate::outbox::forwarded::{Forwarded, Past};
 use crate::outbox::split_marks::SplitMarks;
@@ -153,9 +153,8 @@ impl Partition {
             }
             (Arrival::Due, target) => {
                 let target = target?;
-                let partition =
-                    slot_partition(target.id, &target.spread, message_group_slot(group));
-                (target.address_of(group), partition == Some(self.id))
+                let partition = message_group_partition(target.id, &target.spread, group);
+                (target.address_of(group), partition == self.id)
             }
             // Even in its group's partition, it must not overtake those that were forwarded before a change.
             (Arrival::Redriven, Some(target)) => (target.address_of(group), false),

@@ -467,6 +467,9 @@ impl Script {
                 descriptor
                     .spread
                     .retain(|partition| *partition != PARTITION);
+                if descriptor.spread.is_empty() {
+                    descriptor.spread.push(PartitionId(9));
+                }
                 descriptor.draining.push(PARTITION);
             }
             Setting::Guest if descriptor.guests.is_empty() => descriptor.guests.push(PARTITION),

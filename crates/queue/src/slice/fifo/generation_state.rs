@@ -37,6 +37,6 @@ impl Generations {
     }
 
     pub fn owns(&self, spread: &[PartitionId], group: GroupHash) -> bool {
-        slot_partition(self.queue, spread, group.slot()) == Some(self.partition)
+        slot_partition(self.queue, spread, group.slot()) == self.partition
     }
 }
