@@ -1,6 +1,7 @@
-//! Fails a run in which a follower loses entries that it has acknowledged, unless a disk image explains the loss.
+//! Fails a run in which a leader finds that a follower has lost acknowledged entries, unless a disk image explains the loss.
 //!
 //! The leader sends such entries again, so clients would rarely notice a follower that acknowledges before its flush.
+//! The check misses a follower that is found stale and replaced before its log is compared.
 //! A run is a process of its own, so the state is global.
 
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
