@@ -10,11 +10,16 @@ from pathlib import Path
 
 ROOT = Path(__file__).resolve().parents[1]
 CHECK = {"format", "sources", "deny", "scripts", "golden"}
-FAKE_STEP = '#!/bin/sh\necho "$1" >>started\ntest "$1" != "$FAILING"\n'
+FAKE_STEP = """#!/bin/sh
+echo "$1" >>started
+test "$1" = "$FAILING" || exit 0
+printf '%s\\n' '---- a_test stdout ----' 'the cause'
+exit 1
+"""
 
 
-def run(*arguments, failing="", skip=""):
-    """Returns the exit status, and the steps in the order in which they started."""
+def run_script(*arguments, failing="", skip=""):
+    """Returns the completed process, and the steps in the order in which they started."""
     with tempfile.TemporaryDirectory() as directory:
         scripts = Path(directory, ".ci")
         scripts.mkdir()
@@ -25,7 +30,13 @@ def run(*arguments, failing="", skip=""):
         started.touch()
         environment = {**os.environ, "FAILING": failing, "HIKYAKU_SKIP": skip}
         result = subprocess.run([scripts / "run", *arguments], env=environment, capture_output=True, check=False)
-        return result.returncode, started.read_text().split()
+        return result, started.read_text().split()
+
+
+def run(*arguments, **options):
+    """Returns the exit status, and the steps in the order in which they started."""
+    result, steps = run_script(*arguments, **options)
+    return result.returncode, steps
 
 
 class Run(unittest.TestCase):
@@ -56,6 +67,10 @@ class Run(unittest.TestCase):
         for step in ("tests", "simulation", "chart"):
             status, steps = run("all", failing=step)
             self.assertEqual((status, steps[-1]), (1, "all-tests-ran"))
+
+    def test_the_summary_repeats_why_a_test_failed(self):
+        result, _ = run_script(failing="processes")
+        self.assertIn(b"the cause", result.stdout.partition(b"== summary")[2])
 
     def test_a_group_can_be_skipped(self):
         self.assertEqual(run("console", skip="check"), (0, ["build", "console"]))
