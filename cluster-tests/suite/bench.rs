@@ -2,7 +2,7 @@
 
 use std::process::{Output, Stdio};
 
-use anyhow::{Context, ensure};
+use anyhow::{Context, bail, ensure};
 use hikyaku_chaos::client::{Outgoing, Wanted};
 use hikyaku_cluster_tests::process::{Server, binary};
 use hikyaku_test_support::wait::Wait;
@@ -36,8 +36,46 @@ fn report(output: &Output) -> anyhow::Result<Value> {
     Ok(report)
 }
 
-async fn measured(server: &Server, flags: &str) -> anyhow::Result<Value> {
-    report(&bench(server, flags)?.output().await?)
+/// A run that has begun to measure, and that lasts until it is interrupted.
+async fn measuring(server: &Server, flags: &str) -> anyhow::Result<Child> {
+    let mut child = bench(server, &format!("--seconds 600 {flags}"))?
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()?;
+    let stderr = child.stderr.as_mut().context("a pipe")?;
+    let mut lines = BufReader::new(stderr).lines();
+    let mut notes = Vec::new();
+    while let Some(line) = lines.next_line().await? {
+        if line.contains("measuring") {
+            return Ok(child);
+        }
+        notes.push(line);
+    }
+    bail!("the run ended before its measurement: {notes:?}")
+}
+
+async fn deleted_messages(server: &Server) -> anyhow::Result<u64> {
+    let (_, page) = server.connect().await?.get("/metrics").await?;
+    let mut total = 0;
+    for row in page.lines() {
+        if row.starts_with("hikyaku_messages_deleted_total{") {
+            let (_, value) = row.rsplit_once(' ').context("a value")?;
+            total += value.parse::<u64>()?;
+        }
+    }
+    Ok(total)
+}
+
+/// Measures until the run has deleted so many messages. A fixed duration would measure nothing if the server stalled.
+async fn measure_deletes(server: &Server, flags: &str, deletes: u64) -> anyhow::Result<Value> {
+    let target = deleted_messages(server).await? + deletes;
+    let child = measuring(server, flags).await?;
+    let has_deleted = async || Ok(deleted_messages(server).await? >= target);
+    Wait::for_secs(300)
+        .until("the deletes", has_deleted)
+        .await?;
+    interrupt(&child)?;
+    report(&child.wait_with_output().await?)
 }
 
 fn number(report: &Value, pointer: &str) -> f64 {
@@ -56,8 +94,8 @@ async fn queues(server: &Server) -> anyhow::Result<Value> {
 #[tokio::test(crate = "seeded")]
 async fn bench_keeps_a_schedule_and_leaves_no_queue() -> anyhow::Result<()> {
     let server = Server::start().await?;
-    let flags = "--queues 2 --batch 1 --rate 100 --seconds 2 --body-bytes 54 --attributes 2";
-    let report = measured(&server, flags).await?;
+    let flags = "--queues 2 --batch 1 --rate 100 --body-bytes 54 --attributes 2";
+    let report = measure_deletes(&server, flags, 200).await?;
     let due = 100.0 * number(&report, "/measured_seconds");
     let sends = number(&report, "/send/latency_ms/samples");
     // A machine that is slow sends late, not less.
@@ -68,20 +106,13 @@ async fn bench_keeps_a_schedule_and_leaves_no_queue() -> anyhow::Result<()> {
         sends <= due + tolerance && sends + unsent >= due - tolerance,
         "{report:#}"
     );
-    // If the server stalls, all receives and deletes may have begun outside the window, and have no latency.
-    let consumers = number(&report, "/plan/consumers");
-    let parts: &[&str] = if number(&report, "/delete/calls") > 2.0 * consumers {
-        &["send", "receive", "delete", "end_to_end"]
-    } else {
-        &["send", "end_to_end"]
-    };
     for (least, most) in [
         ("p50", "p90"),
         ("p90", "p99"),
         ("p99", "p99_9"),
         ("p99_9", "max"),
     ] {
-        for part in parts {
+        for part in ["send", "receive", "delete", "end_to_end"] {
             let of = |name| number(&report, &format!("/{part}/latency_ms/{name}"));
             assert!(0.0 < of(least) && of(least) <= of(most), "{report:#}");
         }
@@ -94,8 +125,8 @@ async fn bench_keeps_a_schedule_and_leaves_no_queue() -> anyhow::Result<()> {
 #[tokio::test(crate = "seeded")]
 async fn bench_keeps_a_fifo_backlog_deep() -> anyhow::Result<()> {
     let server = Server::start().await?;
-    let flags = "--fifo --groups 20 --preload 1003 --keep-depth --seconds 2 --producers 4";
-    let report = measured(&server, flags).await?;
+    let flags = "--fifo --groups 20 --preload 1003 --keep-depth --producers 4";
+    let report = measure_deletes(&server, flags, 1500).await?;
     assert_eq!(number(&report, "/preload/messages"), 1003.0);
     let sent = number(&report, "/check/acknowledged");
     assert!(sent > 1003.0, "{report:#}");
@@ -111,7 +142,7 @@ async fn bench_keeps_a_fifo_backlog_deep() -> anyhow::Result<()> {
 async fn bench_measures_the_receives_of_a_backlog_until_it_is_gone() -> anyhow::Result<()> {
     let server = Server::start().await?;
     let flags = "--phase receives --preload 500 --seconds 600 --keep";
-    let report = measured(&server, flags).await?;
+    let report = report(&bench(&server, flags)?.output().await?)?;
     // The last of them may come when the backlog was just found to be gone; the check sees all.
     let received = number(&report, "/receive/messages");
     assert!((1.0..=500.0).contains(&received), "{report:#}");
@@ -124,11 +155,11 @@ async fn bench_measures_the_receives_of_a_backlog_until_it_is_gone() -> anyhow::
 #[tokio::test(crate = "seeded")]
 async fn bench_verifies_each_queue_of_a_topic_and_leaves_no_topic() -> anyhow::Result<()> {
     let server = Server::start().await?;
-    let load = "--queues 3 --producers 2 --consumers 3 --preload 21 --rate 40 --seconds 2";
+    let load = "--queues 3 --producers 2 --consumers 3 --preload 21 --rate 40";
     let raw = format!("--topic raw --batch 1 --attributes 2 {load}");
     let envelope = format!("--topic envelope --batch 2 --fifo --high-throughput {load}");
-    let reports = tokio::try_join!(measured(&server, &raw), measured(&server, &envelope))?;
-    for (delivery, report) in [("raw", reports.0), ("envelope", reports.1)] {
+    for (delivery, flags) in [("raw", raw), ("envelope", envelope)] {
+        let report = measure_deletes(&server, &flags, 3 * (21 + 60)).await?;
         assert_eq!(report["plan"]["topic"], delivery);
         assert_eq!(report["preload"]["messages"], 21);
         assert_eq!(report["check"]["duplicates"], 0);
@@ -146,20 +177,7 @@ async fn bench_verifies_each_queue_of_a_topic_and_leaves_no_topic() -> anyhow::R
 
 /// A run that sends and is measuring, and the queue it sends to.
 async fn sending(server: &Server, flags: &str) -> anyhow::Result<(Child, String)> {
-    let mut child = bench(
-        server,
-        &format!("--phase sends --seconds 600 --rate 50 {flags}"),
-    )?
-    .stdout(Stdio::piped())
-    .stderr(Stdio::piped())
-    .spawn()?;
-    let stderr = child.stderr.as_mut().context("a pipe")?;
-    let mut lines = BufReader::new(stderr).lines();
-    while let Some(line) = lines.next_line().await? {
-        if line.contains("measuring") {
-            break;
-        }
-    }
+    let child = measuring(server, &format!("--phase sends --rate 50 {flags}")).await?;
     let url = queues(server).await?[0]
         .as_str()
         .context("a queue")?
@@ -170,6 +188,18 @@ async fn sending(server: &Server, flags: &str) -> anyhow::Result<(Child, String)
 fn interrupt(child: &Child) -> anyhow::Result<()> {
     let pid = Pid::from_raw(i32::try_from(child.id().context("it runs")?)?);
     Ok(kill_process(pid.context("a process")?, Signal::INT)?)
+}
+
+#[tokio::test(crate = "seeded")]
+async fn bench_ends_after_its_seconds() -> anyhow::Result<()> {
+    let server = Server::start().await?;
+    let output = bench(&server, "--rate 50 --seconds 1")?.output().await?;
+    // The exit code depends on whether the server responded within that second.
+    let report: Value = serde_json::from_slice(&output.stdout)?;
+    assert_eq!(report["interrupted"], false);
+    assert_eq!(report["drained"], true);
+    assert!(number(&report, "/measured_seconds") >= 1.0, "{report:#}");
+    Ok(())
 }
 
 #[tokio::test(crate = "seeded")]
@@ -191,7 +221,7 @@ async fn an_interrupted_bench_reports() -> anyhow::Result<()> {
 #[tokio::test(crate = "seeded")]
 async fn bench_fails_when_a_message_is_stolen_or_slipped_in() -> anyhow::Result<()> {
     let server = Server::start().await?;
-    let (child, url) = sending(&server, "--visibility-timeout 2 --timeout 2").await?;
+    let (child, url) = sending(&server, "--visibility-timeout 2 --timeout 20").await?;
     let mut connection = server.connect().await?;
     let one = Wanted {
         max: 1,
@@ -253,7 +283,12 @@ async fn bench_refuses_bad_flags_and_dead_endpoints() -> anyhow::Result<()> {
 #[tokio::test(crate = "seeded")]
 async fn bench_enables_large_batches() -> anyhow::Result<()> {
     let server = Server::start().await?;
-    let report = measured(&server, "--batch 100 --rate 200 --seconds 2").await?;
+    let report = measure_deletes(
+        &server,
+        "--batch 100 --rate 200 --producers 1 --consumers 1",
+        300,
+    )
+    .await?;
     let messages = number(&report, "/send/messages");
     assert_eq!(messages, 100.0 * number(&report, "/send/calls"));
     Ok(())

@@ -68,7 +68,7 @@ pub(crate) struct Preloaded {
 pub(crate) struct Outcome {
     pub(crate) preloaded: Option<Preloaded>,
     pub(crate) measured: Measured,
-    /// With a rate: sends that were due and that no producer was free for.
+    /// With a rate: sends that were due and were never begun.
     pub(crate) untaken: Option<u64>,
     /// Acknowledged and not received when the measured time was over.
     pub(crate) backlog: u64,

@@ -40,6 +40,8 @@ const LAST_INTERRUPT: u32 = 3;
 /// The shell's exit code for a process that SIGINT ended.
 const EXIT_INTERRUPTED: i32 = 130;
 
+const NANOSECONDS_PER_SECOND: u64 = 1_000_000_000;
+
 /// Why a run failed.
 #[derive(Debug, thiserror::Error)]
 pub enum BenchError {
@@ -329,12 +331,18 @@ impl Stages {
         let mut crew = Crew::new();
         let depth = || Arc::new(Depth::of(options.preload, options.batch));
         let depth = options.keep_depth.then(depth);
+        // The window is set before any client starts, so that it misses no call if this task runs late.
+        let begun_at = shared.clock.now();
+        shared
+            .meter
+            .open_window(begun_at + options.warm_up * NANOSECONDS_PER_SECOND);
         if options.phase.consumes() {
             self.consume(&mut crew, depth.as_ref());
         }
-        let pacer = self.produce(&mut crew, producers, depth.clone())?;
+        let pacer = self.produce(&mut crew, producers, depth.clone(), begun_at)?;
         let waited = self.measure(&mut crew, interrupts).await?;
         let ended_at = shared.clock.now();
+        shared.meter.close_window(ended_at);
         let backlog = shared.check().outstanding();
         crew.stop_producers.send_replace(true);
         let schedule = pacer.map(Pacer::stop);
@@ -384,6 +392,7 @@ impl Stages {
         crew: &mut Crew,
         producers: Vec<Producer>,
         depth: Option<Arc<Depth>>,
+        begun_at: u64,
     ) -> Result<Option<Pacer>, BenchError> {
         let (clock, options) = (self.shared.clock, &self.shared.options);
         if !options.phase.produces() {
@@ -391,7 +400,7 @@ impl Stages {
         }
         let (pace, pacer) = match (options.rate, depth) {
             (Some(rate), _) => {
-                let schedule = Arc::new(Schedule::new(clock.now(), options.batch, rate));
+                let schedule = Arc::new(Schedule::new(begun_at, options.batch, rate));
                 let pacer = Pacer::start(clock, Arc::clone(&schedule))?;
                 (Pace::Scheduled(schedule), Some(pacer))
             }
@@ -452,20 +461,18 @@ impl Stages {
         crew: &mut Crew,
         interrupts: &mut mpsc::Receiver<()>,
     ) -> Result<Waited, BenchError> {
-        let (shared, options) = (&self.shared, &self.shared.options);
+        let options = &self.shared.options;
         let warm_up = Duration::from_secs(options.warm_up);
-        match self.wait(crew, warm_up, interrupts).await? {
-            Waited::Time => {}
-            Waited::Empty => return Err(BenchError::WarmedAway),
-            Waited::Interrupted => return Err(BenchError::Interrupted),
+        if !warm_up.is_zero() {
+            match self.wait(crew, warm_up, interrupts).await? {
+                Waited::Time => {}
+                Waited::Empty => return Err(BenchError::WarmedAway),
+                Waited::Interrupted => return Err(BenchError::Interrupted),
+            }
         }
         note(&format!("measuring for {} s", options.seconds));
-        shared.meter.open_window(shared.clock.now());
-        let waited = self
-            .wait(crew, Duration::from_secs(options.seconds), interrupts)
-            .await?;
-        shared.meter.close_window(shared.clock.now());
-        Ok(waited)
+        self.wait(crew, Duration::from_secs(options.seconds), interrupts)
+            .await
     }
 
     /// Waits so long, or until a run that only receives has received everything.
