@@ -69,8 +69,11 @@ async fn deleted_messages(server: &Server) -> anyhow::Result<u64> {
 /// Measures until the run has deleted so many messages. A fixed duration would measure nothing if the server stalled.
 async fn measure_deletes(server: &Server, flags: &str, deletes: u64) -> anyhow::Result<Value> {
     let target = deleted_messages(server).await? + deletes;
-    let child = measuring(server, flags).await?;
-    let has_deleted = async || Ok(deleted_messages(server).await? >= target);
+    let mut child = measuring(server, flags).await?;
+    let has_deleted = async || {
+        ensure!(child.try_wait()?.is_none(), "the run ended early");
+        Ok(deleted_messages(server).await? >= target)
+    };
     Wait::for_secs(300)
         .until("the deletes", has_deleted)
         .await?;
@@ -100,10 +103,12 @@ async fn bench_keeps_a_schedule_and_leaves_no_queue() -> anyhow::Result<()> {
     let sends = number(&report, "/send/latency_ms/samples");
     // A machine that is slow sends late, not less.
     let unsent = number(&report, "/unsent_calls");
+    let errors = report["send"]["errors"].as_object().context("the errors")?;
+    let failed: f64 = errors.values().filter_map(Value::as_f64).sum();
     // One send depends on where the window begins, and a tenth on the rounding of its length.
     let tolerance = 1.1;
     assert!(
-        sends <= due + tolerance && sends + unsent >= due - tolerance,
+        sends <= due + tolerance && sends + unsent + failed >= due - tolerance,
         "{report:#}"
     );
     for (least, most) in [

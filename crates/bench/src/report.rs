@@ -167,7 +167,7 @@ impl Report {
         if let Some(untaken) = outcome.untaken {
             writeln!(
                 out,
-                "scheduled calls not sent because all producers were busy: {untaken}"
+                "scheduled calls not sent because the client was busy: {untaken}"
             )?;
         }
         for (deed, word) in DEEDS {
