@@ -162,8 +162,19 @@ impl LeaderTask {
     /// Whether the owner of a queue is within its share of the waiting calls.
     fn has_place_for(&self, queue: QueueId) -> bool {
         let free = self.free_places();
-        is_within_share(self.waiting.len(), free)
-            || is_within_share(self.waiting.len_of(self.owner_of(queue)), free)
+        is_within_share(self.limits.calls - free, free)
+            || is_within_share(self.places_of(self.owner_of(queue)), free)
+    }
+
+    /// How many calls of a tenant wait, for their turn or for a descriptor.
+    fn places_of(&self, tenant: TenantId) -> usize {
+        let without_descriptor: usize = self
+            .without_descriptor
+            .iter()
+            .filter(|(queue, _)| self.owner_of(**queue) == tenant)
+            .map(|(_, calls)| calls.len())
+            .sum();
+        self.waiting.len_of(tenant) + without_descriptor
     }
 
     /// Lets a call wait for its tenant's turn.
