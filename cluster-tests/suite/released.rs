@@ -413,6 +413,11 @@ async fn a_cluster_of_format_level_28_opens_whole() -> anyhow::Result<()> {
     check_cluster_of_level_17_or_later(28).await
 }
 
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_cluster_of_format_level_29_opens_whole() -> anyhow::Result<()> {
+    check_cluster_of_level_17_or_later(29).await
+}
+
 async fn check_cluster_of_level_17_or_later(level: u32) -> anyhow::Result<()> {
     let servers = check_cluster(&format!("level-{level}-cluster.tar.gz")).await?;
     waiting::accept_outage(&servers[0]).await?;

@@ -119,6 +119,7 @@ features! {
     27 LengthLimits: "A queue can limit the number and the size of the messages that it holds.",
     27 WithheldPublishes: "A subscription gets the messages that were published during its replay, even if the replay is removed or replaced.",
     28 ReturningReplicas: "A forced recovery can list a replica from the bootstrap again, after the metadata has given up that replica.",
+    29 AwaitedDeadLetterQueue: "A receive waits until its partition knows that the dead-letter queue extends to that partition.",
 }
 
 impl FormatLevel {
@@ -165,6 +166,7 @@ impl FormatLevel {
             26 => Some("0.30.0"),
             27 => Some("0.31.0"),
             28 => Some("0.32.0"),
+            29 => Some("0.34.0"),
             _ => None,
         }
     }

@@ -161,8 +161,8 @@ pub enum Reply {
         /// It holds none.
         empty: bool,
     },
-    /// The partition does not know the queue's dead-letter queue: no effect. Put its descriptor,
-    /// then retry.
+    /// The partition has no descriptor of the queue's dead-letter queue, or an outdated one: no effect. Put its
+    /// descriptor, then retry.
     TargetNeeded {
         /// The dead-letter queue.
         target: QueueId,

@@ -30,6 +30,7 @@ mod memory;
 mod message_limit;
 mod move_tasks;
 mod operating;
+mod outdated_dead_letter_queues;
 mod recovery;
 mod restored_journals;
 mod rollback;

@@ -14,7 +14,8 @@
 use super::transfers::{Arrival, Transfer};
 use super::{Hosted, Partition, effects};
 use crate::command::{Command, Operation};
-use crate::descriptor::{QueueKind, Redrive};
+use crate::descriptor::{Descriptor, QueueKind, Redrive};
+use crate::format::Feature;
 use crate::ids::{PackedName, QueueId};
 use crate::options::OnExpiry;
 use crate::reply::{DeadLetterMove, Effects, ExpiryReason, Outcome};
@@ -26,7 +27,7 @@ enum DeadLetterRoute {
     Here,
     /// Nowhere: it is handed out as if there were no redrive policy.
     Nowhere,
-    /// The same, until the dead-letter queue's descriptor includes this partition.
+    /// The dead-letter queue's descriptor here does not include this partition yet.
     NotYet,
     /// The partition does not know the dead-letter queue yet.
     Unknown,
@@ -34,7 +35,7 @@ enum DeadLetterRoute {
 
 impl Partition {
     /// What a receive or a queue's timers do with dead letters. The error names the dead-letter queue if
-    /// the partition does not know it yet.
+    /// the partition needs a first or a newer descriptor of that queue.
     pub(super) fn dead_lettering(&self, command: &Command) -> Result<DeadLettering, QueueId> {
         let Some(slice) = self.slice(command.queue) else {
             return Ok(DeadLettering::default());
@@ -61,9 +62,20 @@ impl Partition {
             )),
             // An expired message would be dropped, although the newer descriptor takes it.
             DeadLetterRoute::NotYet if keeps_expired => Err(redrive.target),
+            DeadLetterRoute::NotYet if self.awaits_dead_letter_queue(&slice.descriptor) => {
+                Err(redrive.target)
+            }
             DeadLetterRoute::NotYet | DeadLetterRoute::Nowhere => Ok(DeadLettering::default()),
             DeadLetterRoute::Unknown => Err(redrive.target),
         }
+    }
+
+    /// Whether a source waits for its dead-letter queue to extend to this partition. The metadata extends a dead-letter
+    /// queue only to the partitions that its sources still use.
+    fn awaits_dead_letter_queue(&self, source: &Descriptor) -> bool {
+        self.format_level()
+            .supports(Feature::AwaitedDeadLetterQueue)
+            && source.visited().any(|partition| partition == self.id)
     }
 
     fn dead_letter_route(&self, queue: QueueId, redrive: &Redrive) -> DeadLetterRoute {

@@ -1,8 +1,8 @@
 //! Stories of messages that were received too often.
 
 use hikyaku_queue::{
-    Descriptor, Look, Operation, Partition, PartitionId, QueueId, QueueKind, QueueOptions, Redrive,
-    Reply,
+    Descriptor, Feature, Look, Operation, Partition, PartitionId, QueueId, QueueKind, QueueOptions,
+    Redrive, Reply,
 };
 
 use crate::support::{FIFO, HOUR, QUEUE, Queue, SECOND, descriptor, grouped};
@@ -154,6 +154,40 @@ fn an_unknown_dead_letter_queue_is_asked_for_and_a_gone_one_takes_nothing() {
     queue.apply(1, Operation::PutDescriptor(gone));
     assert_eq!(queue.receive_as(1, &receive).len(), 1);
     assert_eq!(queue.receive(31 * SECOND, 1).len(), 1);
+}
+
+/// A source with a message that is due to move, and a dead-letter queue that has left the partition.
+fn source_of_an_absent_queue() -> (Queue, Descriptor) {
+    let (mut queue, dead) = source(QueueKind::Standard, 1);
+    queue.set_level_and_day(0, Feature::AwaitedDeadLetterQueue.level(), 0);
+    queue.send(0, &["m1"]);
+    queue.receive_with(1, 1, Some(0), None);
+    let source = std::mem::replace(&mut queue.descriptor, dead);
+    queue.put(1, |descriptor| descriptor.spread = vec![PartitionId(9)]);
+    let dead = std::mem::replace(&mut queue.descriptor, source);
+    (queue, dead)
+}
+
+#[test]
+fn a_receive_waits_for_the_descriptor_that_makes_the_dead_letter_queue_a_guest() {
+    let (mut queue, mut dead) = source_of_an_absent_queue();
+    let receive = queue.receive_command(None);
+    let reply = queue.apply_command(2, receive.clone());
+    assert_eq!(reply, Reply::TargetNeeded { target: DEAD });
+
+    dead.version += 1;
+    dead.guests.push(queue.partition.id());
+    queue.apply(2, Operation::PutDescriptor(dead.clone()));
+    assert!(queue.receive_as(2, &receive).is_empty());
+    queue.descriptor = dead;
+    assert_eq!(queue.receive(3, 1).len(), 1);
+}
+
+#[test]
+fn a_partition_that_the_source_has_left_does_not_wait_for_the_dead_letter_queue() {
+    let (mut queue, _) = source_of_an_absent_queue();
+    queue.put(2, |descriptor| descriptor.spread = vec![PartitionId(9)]);
+    assert_eq!(queue.receive(2, 1).len(), 1);
 }
 
 #[test]

@@ -502,4 +502,9 @@ proptest! {
     fn agrees_with_the_model_about_length_limits(options in initial_limits(), script in length_scripts()) {
         play_with_options(Feature::LengthLimits, options, &script, true);
     }
+
+    #[test]
+    fn agrees_with_the_model_about_awaited_dead_letter_queues(options in initial_limits(), script in limit_scripts(true)) {
+        play_with_options(Feature::AwaitedDeadLetterQueue, options, &script, true);
+    }
 }

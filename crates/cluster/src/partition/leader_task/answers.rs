@@ -17,6 +17,9 @@ use crate::partition::unconfirmed_deliveries::UnconfirmedDeliveries;
 /// A write that has waited longer for a descriptor is repeated, so that its router does not measure the wait.
 const MEASURED_FETCH_MAX: Duration = Duration::from_millis(20);
 
+/// The pause before an outdated descriptor of a dead-letter queue is fetched. The metadata may not have a newer one yet.
+const OUTDATED_TARGET_PAUSE: Duration = Duration::from_millis(100);
+
 impl LeaderTask {
     pub(super) fn answer(&mut self, mut call: Call, reply: Reply, now_ms: u64) {
         let queue = call.command.queue;
@@ -170,10 +173,16 @@ impl LeaderTask {
     /// Keeps a call until the descriptor of `queue` is here: its own queue or the dead-letter queue.
     pub(super) fn wait_for_descriptor(&mut self, mut call: Call, queue: QueueId) {
         call.granted = false;
+        let is_target = call.command.queue != queue;
         let waiting = self.without_descriptor.entry(queue).or_default();
         waiting.push(call);
         if waiting.len() == 1 {
-            self.fetch_descriptor(queue, self.descriptor_pause(queue));
+            let is_outdated_target = is_target
+                && self
+                    .group
+                    .with_machine(|machine| machine.0.descriptor(queue).is_some());
+            let target_pause = is_outdated_target.then(|| Instant::now() + OUTDATED_TARGET_PAUSE);
+            self.fetch_descriptor(queue, self.descriptor_pause(queue).max(target_pause));
         }
     }
 

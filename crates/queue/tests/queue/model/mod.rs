@@ -17,8 +17,8 @@ mod time;
 mod topics;
 
 use hikyaku_queue::{
-    Command, DeduplicationScope, Delivery, Descriptor, FormatLevel, MessageId, MoveTaskId, Name,
-    Operation, PartitionId, QueueId, QueueState, Rate, ReplayOrder, Reply, RequestId,
+    Command, DeduplicationScope, Delivery, Descriptor, Feature, FormatLevel, MessageId, MoveTaskId,
+    Name, Operation, PartitionId, QueueId, QueueState, Rate, ReplayOrder, Reply, RequestId,
 };
 
 use flights::{Fair, MINUTE};
@@ -329,7 +329,12 @@ impl Model {
         let mut takes = descriptor.spread.iter().chain(&descriptor.guests);
         let is_here = takes.any(|partition| *partition == self.partition);
         let fits = queue.is_fifo() == source.is_fifo() && target != source.descriptor.id;
-        if fits && !is_here && source.keeps_expired() {
+        let waits = self.level.supports(Feature::AwaitedDeadLetterQueue)
+            && source
+                .descriptor
+                .visited()
+                .any(|partition| partition == self.partition);
+        if fits && !is_here && (waits || source.keeps_expired()) {
             return Err(target);
         }
         Ok((fits && is_here).then_some(target))
