@@ -34,6 +34,7 @@ use tokio::time::Instant;
 
 use super::call::{Call, SubmitError, own_call};
 use super::cancelled_receives::CancelledReceives;
+use super::descriptor_waits::DescriptorWaits;
 use super::handle::PartitionHandle;
 use super::holders::Holders;
 use super::long_polls::LongPolls;
@@ -126,8 +127,7 @@ pub struct LeaderTask {
     pacing: Pacing,
     proposals: FuturesUnordered<Proposal>,
     fetches: FuturesUnordered<BoxFuture<'static, Fetched>>,
-    /// Calls that wait for their queue's descriptor.
-    without_descriptor: BTreeMap<QueueId, Vec<Call>>,
+    without_descriptor: DescriptorWaits,
     long_polls: LongPolls,
     cancelled: CancelledReceives,
     pending_deliveries: PendingDeliveries,
@@ -218,7 +218,7 @@ impl LeaderTask {
             pacing: Pacing::default(),
             proposals: FuturesUnordered::new(),
             fetches: FuturesUnordered::new(),
-            without_descriptor: BTreeMap::new(),
+            without_descriptor: DescriptorWaits::default(),
             long_polls: LongPolls::default(),
             cancelled: CancelledReceives::default(),
             pending_deliveries: PendingDeliveries::default(),
@@ -348,21 +348,17 @@ impl LeaderTask {
     /// How many more calls may be taken in. At zero they fill the channel, and callers are told of the
     /// overload.
     fn free_places(&self) -> usize {
-        let without_descriptor: usize = self.without_descriptor.values().map(Vec::len).sum();
-        let held = self.waiting.len() + without_descriptor;
+        let held = self.waiting.len() + self.without_descriptor.len();
         self.limits.calls.saturating_sub(held)
     }
 
     /// Refers all waiting calls to the leader. Entries under way are answered when their outcome is known.
     fn refuse_waiting(&mut self, leader_node: Option<u64>) {
-        let without_descriptor = std::mem::take(&mut self.without_descriptor)
-            .into_values()
-            .flatten();
         let calls = self
             .waiting
             .drain()
             .chain(self.long_polls.drain())
-            .chain(without_descriptor);
+            .chain(self.without_descriptor.drain());
         for call in calls {
             call.refuse(SubmitError::NotLeader {
                 leader_node,
@@ -481,6 +477,7 @@ impl LeaderTask {
             self.wake_relay_if_needed();
             self.report_due_ticks();
             self.pending_deliveries.prune(now);
+            self.without_descriptor.forget_pauses(now);
             self.work.close_period(since);
             let traffic = self.message_rates.current_traffic();
             self.view.consumption.traffic.add(traffic);

@@ -17,6 +17,7 @@ mod batch;
 mod call;
 mod cancelled_receives;
 mod charges;
+mod descriptor_waits;
 mod expirations;
 mod full_queues;
 mod handle;

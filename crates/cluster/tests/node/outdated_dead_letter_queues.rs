@@ -5,14 +5,14 @@ use std::time::Duration;
 
 use hikyaku_cluster::{Node, PartitionHandle};
 use hikyaku_metadata::{Attributes, QueueRecord, RedriveTarget};
-use hikyaku_queue::{Descriptor, Operation, PartitionId};
+use hikyaku_queue::{Descriptor, Operation, PartitionId, QueueOptions};
 use hikyaku_storage::SimDisk;
 use hikyaku_test_node::NodeBuilder;
-use tokio::time::sleep;
+use tokio::time::{Instant, sleep};
 
 use super::support::{
-    command, hosted, message, partition_of, queue, queue_with, read_queue, receive_operation, send,
-    spawn_long_poll, start_ready,
+    Expect, command, hosted, message, partition_of, queue, queue_with, read_queue,
+    receive_operation, send, spawn_long_poll, start_ready, waiting,
 };
 
 struct Scene {
@@ -24,17 +24,21 @@ struct Scene {
 
 impl Scene {
     /// The partition's descriptor of the dead-letter queue excludes the partition, and the metadata has no newer one.
-    async fn start(builder: NodeBuilder) -> Self {
+    async fn start(builder: NodeBuilder, keeps_expired: bool) -> Self {
         let node = start_ready(builder).await;
         queue(&node, "dead", false).await;
         let target = RedriveTarget {
             queue: "dead".to_owned(),
             max_receive_count: 1,
         };
-        let attributes = Attributes {
+        let mut attributes = Attributes {
             redrive_target: Some(Some(target)),
             ..Attributes::default()
         };
+        let on_expiry = Some("DeadLetter".into());
+        attributes
+            .tagged
+            .set(QueueOptions::ON_EXPIRY, on_expiry.filter(|_| keeps_expired));
         let source = queue_with(&node, "source", false, attributes).await;
         let scene = Self {
             dead: read_queue(&node, "dead").await,
@@ -71,7 +75,7 @@ fn builder() -> NodeBuilder {
 async fn long_polls_wait_for_the_descriptor_with_few_log_entries() {
     const POLLS: usize = 200;
     const ENTRIES_MAX: u64 = 100;
-    let scene = Scene::start(builder()).await;
+    let scene = Scene::start(builder(), false).await;
     let polls: Vec<_> = (0..POLLS)
         .map(|_| spawn_long_poll(&scene.node, &scene.source))
         .collect();
@@ -97,7 +101,7 @@ async fn receives_that_wait_for_the_descriptor_leave_places_for_other_tenants() 
     const PLACES: usize = 16;
     let mut builder = builder();
     builder.settings.limits.calls = PLACES;
-    let scene = Scene::start(builder).await;
+    let scene = Scene::start(builder, false).await;
     send(&scene.node, &scene.source, vec![message(1)]).await;
 
     let mut receives = Vec::new();
@@ -117,4 +121,36 @@ async fn receives_that_wait_for_the_descriptor_leave_places_for_other_tenants() 
     assert!(last.is_finished(), "one tenant holds every place");
     assert!(last.await.expect("the task ends").is_some());
     assert!(!receives[0].is_finished());
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn timers_that_wait_for_the_descriptor_delay_no_other_queue() {
+    let mut builder = builder();
+    builder.settings.partitions = 1;
+    let scene = Scene::start(builder, true).await;
+    let mut attributes = Attributes::default();
+    attributes
+        .tagged
+        .set(QueueOptions::MAXIMUM_DELAY, Some("3600".into()));
+    let other = queue_with(&scene.node, "other", false, attributes).await;
+    let started = Instant::now();
+    let delays_ms = [901_000, 901_300, 901_600];
+    for (number, delay_ms) in (2..).zip(delays_ms) {
+        let mut delayed = message(number);
+        delayed.delay_ms = Some(delay_ms);
+        send(&scene.node, &other, vec![delayed]).await;
+    }
+    sleep(Duration::from_secs(895)).await;
+    // The earlier descriptor has not lasted that long.
+    scene.put_dead_letter_queue(1_000, PartitionId(999)).await;
+    let mut expiring = message(1);
+    expiring.options.ttl_seconds = Some(1);
+    send(&scene.node, &scene.source, vec![expiring]).await;
+
+    for delay_ms in delays_ms {
+        let received = scene.node.received(&other, waiting(20)).await;
+        assert_eq!(received.len(), 1);
+        let lateness = started.elapsed() - Duration::from_millis(delay_ms);
+        assert!(lateness < Duration::from_millis(200), "{lateness:?}");
+    }
 }

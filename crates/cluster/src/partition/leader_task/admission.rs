@@ -168,13 +168,7 @@ impl LeaderTask {
 
     /// How many calls of a tenant wait, for their turn or for a descriptor.
     fn places_of(&self, tenant: TenantId) -> usize {
-        let without_descriptor: usize = self
-            .without_descriptor
-            .iter()
-            .filter(|(queue, _)| self.owner_of(**queue) == tenant)
-            .map(|(_, calls)| calls.len())
-            .sum();
-        self.waiting.len_of(tenant) + without_descriptor
+        self.waiting.len_of(tenant) + self.without_descriptor.len_of(tenant)
     }
 
     /// Lets a call wait for its tenant's turn.

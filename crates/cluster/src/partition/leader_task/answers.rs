@@ -17,9 +17,6 @@ use crate::partition::unconfirmed_deliveries::UnconfirmedDeliveries;
 /// A write that has waited longer for a descriptor is repeated, so that its router does not measure the wait.
 const MEASURED_FETCH_MAX: Duration = Duration::from_millis(20);
 
-/// The pause before an outdated descriptor of a dead-letter queue is fetched. The metadata may not have a newer one yet.
-const OUTDATED_TARGET_PAUSE: Duration = Duration::from_millis(100);
-
 impl LeaderTask {
     pub(super) fn answer(&mut self, mut call: Call, reply: Reply, now_ms: u64) {
         let queue = call.command.queue;
@@ -80,7 +77,7 @@ impl LeaderTask {
         }
         match reply {
             Reply::DescriptorNeeded { .. } => self.wait_for_descriptor(call, queue),
-            Reply::TargetNeeded { target } => self.wait_for_descriptor(call, target),
+            Reply::TargetNeeded { target } => self.wait_for_target(call, target),
             Reply::Received(_) if !found => self.park_or_answer(call, now_ms),
             Reply::Received(deliveries) => {
                 let receive = call.command.request_id;
@@ -173,17 +170,28 @@ impl LeaderTask {
     /// Keeps a call until the descriptor of `queue` is here: its own queue or the dead-letter queue.
     pub(super) fn wait_for_descriptor(&mut self, mut call: Call, queue: QueueId) {
         call.granted = false;
-        let is_target = call.command.queue != queue;
-        let waiting = self.without_descriptor.entry(queue).or_default();
-        waiting.push(call);
-        if waiting.len() == 1 {
-            let is_outdated_target = is_target
-                && self
-                    .group
-                    .with_machine(|machine| machine.0.descriptor(queue).is_some());
-            let target_pause = is_outdated_target.then(|| Instant::now() + OUTDATED_TARGET_PAUSE);
-            self.fetch_descriptor(queue, self.descriptor_pause(queue).max(target_pause));
+        if !self.without_descriptor.has(queue) {
+            let is_target = call.command.queue != queue;
+            let refetch_at = self
+                .without_descriptor
+                .pause_end(queue)
+                .filter(|_| is_target);
+            self.fetch_descriptor(queue, self.descriptor_pause(queue).max(refetch_at));
         }
+        let owner = self.owner_of(call.command.queue);
+        self.without_descriptor.push(queue, owner, call);
+    }
+
+    /// Keeps a call until its queue's dead-letter queue has a descriptor here that includes this partition.
+    fn wait_for_target(&mut self, call: Call, target: QueueId) {
+        if call.command.operation == Operation::RunTimers {
+            // The timers of other queues must not wait. The next round proposes this queue again.
+            self.timers.applied(false, Instant::now());
+            if self.without_descriptor.has(target) {
+                return;
+            }
+        }
+        self.wait_for_descriptor(call, target);
     }
 
     /// Requests a descriptor from the metadata leader, after the end of a pause. [`Self::fetched`] gets the result.
@@ -215,7 +223,17 @@ impl LeaderTask {
 
     pub(super) fn fetched(&mut self, fetched: Fetched) {
         let queue = fetched.queue;
-        let mut calls = self.without_descriptor.remove(&queue).unwrap_or_default();
+        let mut calls = self.without_descriptor.take(queue);
+        if let Ok(descriptor) = &fetched.descriptor {
+            let held_version = self
+                .group
+                .with_machine(|machine| machine.0.descriptor(queue).map(|held| held.version));
+            if held_version.is_some()
+                && descriptor.as_ref().map(|fetched| fetched.version) <= held_version
+            {
+                self.without_descriptor.pause(queue, Instant::now());
+            }
+        }
         match fetched.descriptor {
             Ok(Some(descriptor)) => {
                 if fetched.duration > MEASURED_FETCH_MAX {
