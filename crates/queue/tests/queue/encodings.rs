@@ -192,21 +192,6 @@ fn descriptors_are_pinned() {
 }
 
 #[test]
-fn only_a_deleted_queue_may_have_an_empty_spread() {
-    let mut descriptor = Descriptor {
-        spread: Vec::new(),
-        guests: vec![PartitionId(6)],
-        ..fifo_descriptor()
-    };
-    assert_eq!(
-        Descriptor::decode(&descriptor.encode()),
-        Err(DecodeError::Impossible("an active queue with no spread"))
-    );
-    descriptor.state = QueueState::Deleted;
-    assert_eq!(Descriptor::decode(&descriptor.encode()), Ok(descriptor));
-}
-
-#[test]
 fn descriptors_with_draining_partitions_are_pinned() {
     let draining = Descriptor {
         draining: vec![PartitionId(4)],

@@ -2,7 +2,7 @@
 
 use hikyaku_queue::{
     DecodeError, Descriptor, ExtensionTag, Extensions, Feature, FormatLevel, Partition,
-    PartitionId, QueueId, encode_dated_head, encode_head, encode_head_with_level,
+    PartitionId, QueueId, QueueState, encode_dated_head, encode_head, encode_head_with_level,
 };
 use proptest::collection::vec;
 use proptest::prelude::*;
@@ -134,4 +134,16 @@ proptest! {
             prop_assert_eq!(Extensions::decode(&block.encode()), Ok(block));
         }
     }
+}
+
+#[test]
+fn only_a_deleted_queue_may_have_an_empty_spread() {
+    let mut descriptor = Descriptor::of_a_gone_queue(QueueId(7));
+    let decoded = Descriptor::decode(&descriptor.encode());
+    assert_eq!(decoded.as_ref(), Ok(&descriptor));
+    descriptor.state = QueueState::Active;
+    assert_eq!(
+        Descriptor::decode(&descriptor.encode()),
+        Err(DecodeError::Impossible("an active queue with no spread"))
+    );
 }
