@@ -88,10 +88,12 @@ pub(super) fn late_deletes(index: &Index<'_>, verdict: &mut Verdict) {
 pub(super) fn late_receives(index: &Index<'_>, verdict: &mut Verdict) {
     for message in &index.messages {
         let receives = &index.queues[message.queue].uncertain_receives;
-        let home: Vec<_> = message
+        let mut home: Vec<_> = message
             .deliveries()
             .filter(|s| s.queue == message.queue)
             .collect();
+        // A long poll can get the message after a receive that began later.
+        home.sort_by_key(|seen| seen.delivery.receive_count);
         for pair in home.windows(2) {
             let (one, next) = (pair[0], pair[1]);
             let (before, after) = (one.delivery.receive_count, next.delivery.receive_count);

@@ -392,6 +392,23 @@ fn a_receive_without_an_answer_takes_effect_after_minutes() {
 }
 
 #[test]
+fn a_poll_that_began_earlier_may_get_the_later_receive_count() {
+    breaks(Rule::Uncertain, Scenario::standard, |s, wrong| {
+        s.send("a");
+        s.receive_with(None, None, Outcome::Info);
+        s.pass(62);
+        let poll_invoked_us = s.now;
+        s.pass(1);
+        let first = s.delivery("a");
+        s.receive_with(Some(0), None, Outcome::Ok(vec![first]));
+        let poll = s.receive(&["a"]);
+        s.stretch(poll, poll_invoked_us, s.now);
+        s.pass(62);
+        s.receive_changed("a", |delivery| delivery.receive_count += u32::from(wrong));
+    });
+}
+
+#[test]
 fn a_message_is_missing_from_the_counts() {
     breaks(Rule::Counts, Scenario::standard, |s, wrong| {
         s.send("a");
