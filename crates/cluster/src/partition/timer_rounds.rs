@@ -43,9 +43,12 @@ impl TimerRounds {
         self.not_before = Some(now + if commands == 0 { PAUSE } else { ROUND_LIMIT });
     }
 
-    /// Counts an applied command.
+    /// Counts an applied command. A command that has waited for a descriptor may be applied again between rounds.
     pub fn applied(&mut self, has_more: bool, now: Instant) {
-        self.outstanding = self.outstanding.saturating_sub(1);
+        if self.outstanding == 0 {
+            return;
+        }
+        self.outstanding -= 1;
         self.has_more |= has_more;
         if self.outstanding == 0 {
             self.not_before = (!self.has_more).then_some(now + PAUSE);
@@ -56,6 +59,16 @@ impl TimerRounds {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_command_outside_a_round_does_not_postpone_the_next_round() {
+        let now = Instant::now();
+        let mut rounds = TimerRounds::default();
+        rounds.start(1, now);
+        rounds.applied(false, now);
+        rounds.applied(false, now + PAUSE / 2);
+        assert_eq!(rounds.not_before, Some(now + PAUSE));
+    }
 
     #[test]
     fn only_a_backlog_with_slow_commits_gets_more_commands() {
