@@ -16,8 +16,11 @@ use tokio::time::{Instant, sleep, timeout};
 
 use crate::metadata::cluster_view::ClusterView;
 
-/// The most steps of one kind in progress for a Raft group. A stalled group so delays no other.
-const GROUP_STEPS: usize = 16;
+/// The most large steps of one kind in progress for a Raft group. That bounds their memory while the group is slow.
+///
+/// Further steps have [`JobLimits::contended_items`]. They do not wait, because the large steps may be stuck on something
+/// that only their tenants need, such as a key.
+const LARGE_STEPS: usize = 16;
 
 /// From this age on, a stall is reported, and even one without a reason gets steps of one item: it may last for days.
 const LONG_STALL: Duration = Duration::from_millis(500);
@@ -80,8 +83,15 @@ pub enum Step {
 pub struct Jobs<K> {
     view: Arc<ClusterView>,
     running: BTreeMap<K, Task>,
-    /// Those of a group, and of each tenant there.
+    /// The slots for the large steps of a group, and for all steps of each tenant there.
     slots: BTreeMap<(GroupKey, Option<TenantId>), Arc<Semaphore>>,
+}
+
+/// The slots that a job shares with the other jobs of its kind and group.
+#[derive(Clone)]
+struct Slots {
+    of_tenant: Arc<Semaphore>,
+    for_large_steps: Arc<Semaphore>,
 }
 
 impl<K> Jobs<K> {
@@ -104,12 +114,14 @@ impl<K> Jobs<K> {
             let Some(tenant) = job.tenant().filter(|_| !self.running.contains_key(&key)) else {
                 continue;
             };
-            let slots = [(Some(tenant), J::LIMITS.tenant_steps), (None, GROUP_STEPS)].map(
-                |(tenant, count)| {
-                    let entry = self.slots.entry((job.group(), tenant));
-                    Arc::clone(entry.or_insert_with(|| Arc::new(Semaphore::new(count))))
-                },
-            );
+            let mut slots_of = |tenant, count| {
+                let entry = self.slots.entry((job.group(), tenant));
+                Arc::clone(entry.or_insert_with(|| Arc::new(Semaphore::new(count))))
+            };
+            let slots = Slots {
+                of_tenant: slots_of(Some(tenant), J::LIMITS.tenant_steps),
+                for_large_steps: slots_of(None, LARGE_STEPS),
+            };
             let (supervisor, state) = (
                 self.view.peers.supervisor(),
                 (Arc::clone(&self.view), slots, job),
@@ -133,7 +145,7 @@ fn items_within_share<J: Job>(view: &ClusterView, tenant: TenantId) -> usize {
     })
 }
 
-async fn run<J: Job>(view: Arc<ClusterView>, slots: [Arc<Semaphore>; 2], mut job: J) {
+async fn run<J: Job>(view: Arc<ClusterView>, slots: Slots, mut job: J) {
     let limits = J::LIMITS;
     let [mut progress_at, mut report_at] = [Instant::now(); 2];
     let mut items_max = limits.items;
@@ -147,7 +159,13 @@ async fn run<J: Job>(view: Arc<ClusterView>, slots: [Arc<Semaphore>; 2], mut job
             view.background.note_limited(tenant);
         }
         let step = {
-            let _slots = (slots[0].acquire().await, slots[1].acquire().await);
+            let _tenant_slot = slots.of_tenant.acquire().await;
+            let is_large = items.min(limits.items) > limits.contended_items;
+            let large_slot = is_large.then(|| slots.for_large_steps.try_acquire());
+            let items = match large_slot {
+                Some(Err(_)) => limits.contended_items,
+                Some(Ok(_)) | None => items,
+            };
             let weight = view.catalogue.limits_of(tenant).weight();
             let turn = view
                 .background

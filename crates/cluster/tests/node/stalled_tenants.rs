@@ -6,18 +6,21 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use hikyaku_cluster::Node;
+use hikyaku_cluster::extension::{Job, JobLimits, Step};
 use hikyaku_metadata::{
     Attributes, CreateTenant, GroupKey, QueueRecord, RuleChange, RuleKey, SetAttributes,
     SourceKind, TenantId,
 };
+use hikyaku_queue::PartitionId;
 use hikyaku_storage::SimDisk;
-use hikyaku_test_node::{Wires, delivery_of};
+use hikyaku_test_node::{NodeBuilder, Wires, delivery_of};
 use hikyaku_test_support::wait::{Wait, until};
+use tokio::sync::mpsc;
 use tokio::time::{Instant, sleep};
 
 use super::encryption::{self, Service};
 use super::journals::finalized;
-use super::support::{disks, lose, queue, start_founders};
+use super::support::{disks, lose, queue, start_founders, start_ready};
 
 async fn default_bus(node: &Node, tenant: TenantId) -> Arc<QueueRecord> {
     let bus = node.source_for_write(SourceKind::Bus, tenant, "default");
@@ -49,7 +52,8 @@ fn set_retention(queue: &QueueRecord, hours: u64) -> SetAttributes {
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
-async fn a_slow_bus_delays_no_scheduled_rule_of_another_tenant() {
+async fn slow_buses_delay_no_scheduled_rule_of_another_tenant() {
+    const SLOW_TENANTS: u64 = 100;
     let service = Arc::<Service>::default();
     let node = encryption::start(&Arc::new(SimDisk::new(1)), &service).await;
     finalized(&node).await;
@@ -64,23 +68,91 @@ async fn a_slow_bus_delays_no_scheduled_rule_of_another_tenant() {
     put_yearly_rule(&node, &healthy, "1").await;
     assert!(has_timers(&healthy, 1, 3).await);
 
-    // A timer is encrypted, and only the new tenant still needs the key service for that.
+    // A timer is encrypted, and only the new tenants still need the key service for that.
     service.delay_seconds.store(100, Ordering::Relaxed);
-    let tenant = TenantId::from_random(1);
-    let name = "slow".to_owned();
-    let created = node.create_tenant(CreateTenant { tenant, name });
-    created.await.expect("the name is free");
-    let slow = default_bus(&node, tenant).await;
-    put_yearly_rule(&node, &slow, "1").await;
+    let mut slow_buses = Vec::new();
+    for number in 1..=SLOW_TENANTS {
+        let tenant = TenantId::from_random(number);
+        let name = format!("slow-{number}");
+        let created = node.create_tenant(CreateTenant { tenant, name });
+        created.await.expect("the name is free");
+        let slow = default_bus(&node, tenant).await;
+        put_yearly_rule(&node, &slow, "1").await;
+        slow_buses.push(slow);
+    }
     for count in 2..=8 {
         sleep(Duration::from_secs(7)).await;
         put_yearly_rule(&node, &healthy, &count.to_string()).await;
         assert!(has_timers(&healthy, count, 3).await, "rule {count}");
     }
-    assert!(!delivery.has_rule_timers(&slow));
+    assert!(!slow_buses.iter().any(|bus| delivery.has_rule_timers(bus)));
 
     service.delay_seconds.store(0, Ordering::Relaxed);
-    assert!(has_timers(&slow, 1, 200).await);
+    for bus in &slow_buses {
+        assert!(has_timers(bus, 1, 200).await);
+    }
+}
+
+/// Reports the size of its first step, which never ends.
+#[derive(Clone)]
+struct StuckJob {
+    tenant: TenantId,
+    step_sizes: mpsc::UnboundedSender<usize>,
+}
+
+impl Job for StuckJob {
+    const NAME: &'static str = "stuck";
+    const LIMITS: JobLimits = JobLimits {
+        items: 100,
+        contended_items: 10,
+        item_bytes: 1,
+        tenant_steps: 1,
+        stall_pauses: (Duration::from_secs(1), Duration::from_secs(1)),
+    };
+
+    fn group(&self) -> GroupKey {
+        GroupKey::Partition(PartitionId(0))
+    }
+
+    fn tenant(&self) -> Option<TenantId> {
+        Some(self.tenant)
+    }
+
+    async fn prepare(&mut self, items_max: usize) -> Option<usize> {
+        Some(items_max)
+    }
+
+    async fn step(&mut self, items: usize) -> Step {
+        self.step_sizes.send(items).expect("the test listens");
+        std::future::pending().await
+    }
+
+    async fn report(&self, _: String) {}
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn stuck_steps_only_make_the_steps_of_other_tenants_small() {
+    const TENANTS: u64 = 40;
+    const JOBS_PER_TENANT: u64 = 2;
+    let node = start_ready(NodeBuilder::standalone(&Arc::new(SimDisk::new(1)))).await;
+    let (step_sizes, mut reported) = mpsc::unbounded_channel();
+    let mut jobs = node.jobs();
+    // Steps are large only while the node knows that no other tenant is active.
+    node.background().inform([]);
+    jobs.start((0..TENANTS * JOBS_PER_TENANT).map(|number| {
+        let job = StuckJob {
+            tenant: TenantId::from_random(1 + number % TENANTS),
+            step_sizes: step_sizes.clone(),
+        };
+        (number, job)
+    }));
+    sleep(Duration::from_millis(100)).await;
+
+    let mut steps_by_size = BTreeMap::<usize, u64>::new();
+    while let Ok(items) = reported.try_recv() {
+        *steps_by_size.entry(items).or_default() += 1;
+    }
+    assert_eq!(steps_by_size, [(10, TENANTS - 16), (100, 16)].into());
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

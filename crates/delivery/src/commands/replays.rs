@@ -14,8 +14,17 @@ use hikyaku_queue::{
 
 use crate::Delivery;
 
-/// About the most bytes of bodies in one page.
-const PAGE_BYTES: usize = 2 << 20;
+/// About the most bytes of bodies in a page of up to `messages` messages.
+///
+/// A page of few messages is small in bytes too, because any number of tenants may hold such a page at once.
+fn page_bytes(messages: usize) -> usize {
+    const MESSAGE_BYTES: usize = 2 << 10;
+    const SMALLEST_PAGE_BYTES: usize = 256 << 10;
+    const LARGEST_PAGE_BYTES: usize = 2 << 20;
+    messages
+        .saturating_mul(MESSAGE_BYTES)
+        .clamp(SMALLEST_PAGE_BYTES, LARGEST_PAGE_BYTES)
+}
 
 /// How far an effective time can be from the wall clocks, in ms.
 const EFFECTIVE_TIME_ERROR_MS: u64 = 500;
@@ -133,7 +142,7 @@ impl Delivery {
         });
         let page = page?;
         let bodies = handle
-            .read_published(page.names.iter().copied(), PAGE_BYTES)
+            .read_published(page.names.iter().copied(), page_bytes(max))
             .await;
         let mut messages = Vec::with_capacity(bodies.len());
         for (index, (name, (mut at_ms, mut body))) in page.names.iter().zip(bodies).enumerate() {

@@ -3,8 +3,7 @@
 //! Timers are read first, then the rules behind a barrier, and each change requires the version that was read. So a slow
 //! or former leader never replaces a timer with an older one. A timer that differs from its rule does not fire.
 //!
-//! Each bus has its own job. A slow bus delays another only if slow buses fill all the steps that their partition may run
-//! at once. Only a tenant's default bus has scheduled rules, so one tenant cannot fill them.
+//! Each bus has its own job, so a slow bus delays no other.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
