@@ -1494,6 +1494,9 @@ pub struct Described {
     /// the machine's own encoding; empty: there is none
     #[prost(bytes = "bytes", tag = "1")]
     pub descriptor: ::prost::bytes::Bytes,
+    /// there is none because the metadata has not assigned the queue id yet
+    #[prost(bool, tag = "2")]
+    pub is_unassigned: bool,
 }
 /// A page of a partition's state, for a backup.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, ::prost::Message)]

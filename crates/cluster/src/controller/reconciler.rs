@@ -148,7 +148,12 @@ impl Reconciler {
                 continue;
             };
             for descriptor in newer {
-                self.view.control.fence().observe(descriptor.id);
+                let fence = self.view.control.fence();
+                fence.observe(descriptor.id);
+                // A new queue with the id of the dead-letter queue would get the dead letters.
+                if let Some(redrive) = &descriptor.redrive {
+                    fence.observe(redrive.target);
+                }
                 let rank = |it: &Descriptor| (it.version, it.state == QueueState::Active);
                 let known = findings.held.get(&descriptor.id);
                 if known.is_none_or(|known| rank(known) < rank(&descriptor)) {

@@ -15,7 +15,7 @@ use hikyaku_queue::{Command, Descriptor, Feature};
 use crate::digest_prefix;
 use crate::encryption::cipher::is_ciphertext;
 use crate::metadata::cluster_view::ClusterView;
-use crate::metadata::control_plane::ControlUnavailable;
+use crate::metadata::control_plane::{ControlUnavailable, Description};
 use crate::partition::{Delivered, PartitionHandle};
 
 /// Delays the rejection of a 0.1.0 node, which retries at once. Shorter than its timeout.
@@ -62,8 +62,10 @@ pub async fn router_supports_queue(
         return Ok(supported);
     }
     // Boxed, so that this rare path does not enlarge the future of every forwarded command.
-    let descriptor = Box::pin(view.control.describe(queue)).await?;
-    Ok(descriptor.as_ref().is_none_or(supports))
+    Ok(match Box::pin(view.control.describe(queue)).await? {
+        Description::Known(descriptor) => supports(&descriptor),
+        Description::Forgotten | Description::Unassigned => true,
+    })
 }
 
 /// Whether the sender can read all of these bodies.

@@ -31,6 +31,8 @@ use crate::ports::Entropy;
 use crate::router::leader_table::{CUT_OFF_AFTER, GroupRoute};
 use crate::state_machines::MetadataMachine;
 
+pub use descriptors::Description;
+
 /// The pauses between attempts.
 const BACKOFF: Backoff = Backoff::new(Duration::from_millis(5), LAST_PAUSE);
 const LAST_PAUSE: Duration = Duration::from_millis(200);

@@ -578,9 +578,7 @@ impl NodeCalls for PeerRequestHandler {
                 .describe_here(QueueId(request.queue))
                 .await
             {
-                Ok(descriptor) => Answer::Described(wire::Described {
-                    descriptor: descriptor.map_or_else(Bytes::new, |it| it.encode().into()),
-                }),
+                Ok(description) => Answer::Described(description.to_wire()),
                 Err(not_here) => Answer::Retry(retry_elsewhere(not_here)),
             };
             wire::DescribeResponse {

@@ -1,4 +1,4 @@
-//! The calls that wait while the leader fetches a descriptor: that of their own queue, or of its dead-letter queue.
+//! The leader's fetches of descriptors, and the calls that wait for them: for their own queue, or for its dead-letter queue.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -9,13 +9,13 @@ use tokio::time::Instant;
 
 use super::call::Call;
 
-/// The pause after a fetch that brought no newer descriptor. The metadata updates dead-letter queues in steps.
+/// The pause between two fetches of a dead-letter queue. The metadata updates such a queue in steps, so a fetch may come too early.
 const REFETCH_PAUSE: Duration = Duration::from_millis(100);
 
 /// See the module.
 #[derive(Default)]
 pub struct DescriptorWaits {
-    /// The calls and their tenants, by the queue whose descriptor they need.
+    /// The calls and their tenants, by the queue whose descriptor is being fetched. A fetch may have no calls.
     by_queue: BTreeMap<QueueId, Vec<(TenantId, Call)>>,
     /// How many calls each tenant has in `by_queue`.
     by_tenant: BTreeMap<TenantId, usize>,
@@ -35,9 +35,11 @@ impl DescriptorWaits {
         self.by_tenant.get(&tenant).copied().unwrap_or(0)
     }
 
-    /// Whether any call waits for the descriptor of `queue`.
-    pub fn has(&self, queue: QueueId) -> bool {
-        self.by_queue.contains_key(&queue)
+    /// Notes that the descriptor of `queue` is being fetched. Returns false if a fetch is under way already.
+    pub fn begin_fetch(&mut self, queue: QueueId) -> bool {
+        let is_new = !self.by_queue.contains_key(&queue);
+        self.by_queue.entry(queue).or_default();
+        is_new
     }
 
     /// Adds a call of `tenant` that needs the descriptor of `queue`.
@@ -47,8 +49,9 @@ impl DescriptorWaits {
         self.len += 1;
     }
 
-    /// Removes the calls that need the descriptor of `queue`, and returns them in the order of their arrival.
-    pub fn take(&mut self, queue: QueueId) -> Vec<Call> {
+    /// Starts the pause of `queue`, and returns the calls that need its descriptor, in the order of their arrival.
+    pub fn end_fetch(&mut self, queue: QueueId, now: Instant) -> Vec<Call> {
+        self.pause_ends.insert(queue, now + REFETCH_PAUSE);
         let waiting = self.by_queue.remove(&queue).unwrap_or_default();
         self.len -= waiting.len();
         for (tenant, _) in &waiting {
@@ -64,11 +67,6 @@ impl DescriptorWaits {
     pub fn drain(&mut self) -> impl Iterator<Item = Call> + use<> {
         let waiting = std::mem::take(self).by_queue.into_values().flatten();
         waiting.map(|(_, call)| call)
-    }
-
-    /// Starts the pause of a queue, after a fetch that brought no newer descriptor.
-    pub fn pause(&mut self, queue: QueueId, now: Instant) {
-        self.pause_ends.insert(queue, now + REFETCH_PAUSE);
     }
 
     /// When the latest pause of a queue ends.

@@ -4,6 +4,7 @@ mod admission;
 mod answers;
 mod byte_limits;
 mod deleted_queues;
+mod descriptor_fetches;
 mod descriptor_pauses;
 mod entry_time;
 mod forced;
@@ -27,7 +28,7 @@ use futures_util::future::BoxFuture;
 use futures_util::stream::FuturesUnordered;
 use futures_util::{FutureExt, StreamExt};
 use hikyaku_metadata::TenantId;
-use hikyaku_queue::{Command, Descriptor, Operation, Outcome, PartitionId, QueueId, RequestId};
+use hikyaku_queue::{Command, Operation, Outcome, PartitionId, QueueId, RequestId};
 use hikyaku_raft::{Applied, Group, Leadership, ProposeError, RaftNode, until_tick};
 use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
@@ -51,7 +52,7 @@ use crate::consumption::Outcomes;
 use crate::limits::memory_budget::MemoryShare;
 use crate::load::{WorkMeter, work_of};
 use crate::metadata::cluster_view::ClusterView;
-use crate::metadata::control_plane::ControlUnavailable;
+use crate::metadata::control_plane::{ControlUnavailable, Description};
 use crate::router::leader_table::GroupRoute;
 use crate::state_machines::PartitionMachine;
 
@@ -97,7 +98,7 @@ impl Default for PartitionLimits {
 /// The result of a request for a queue's descriptor.
 struct Fetched {
     queue: QueueId,
-    descriptor: Result<Option<Descriptor>, ControlUnavailable>,
+    description: Result<Description, ControlUnavailable>,
     /// How long the request took, including a pause of the queue's owner (`descriptor_pauses.rs`).
     duration: Duration,
 }

@@ -43,7 +43,7 @@ impl TimerRounds {
         self.not_before = Some(now + if commands == 0 { PAUSE } else { ROUND_LIMIT });
     }
 
-    /// Counts an applied command. A command that has waited for a descriptor may be applied again between rounds.
+    /// Counts an applied command. A command that outlasts its round may be applied between rounds.
     pub fn applied(&mut self, has_more: bool, now: Instant) {
         if self.outstanding == 0 {
             return;

@@ -13,7 +13,7 @@
 
 use super::transfers::{Arrival, Transfer};
 use super::{Hosted, Partition, effects};
-use crate::command::{Command, Operation};
+use crate::command::Operation;
 use crate::descriptor::{Descriptor, QueueKind, Redrive};
 use crate::format::Feature;
 use crate::ids::{PackedName, QueueId};
@@ -36,12 +36,16 @@ enum DeadLetterRoute {
 impl Partition {
     /// What a receive or a queue's timers do with dead letters. The error names the dead-letter queue if
     /// the partition needs a first or a newer descriptor of that queue.
-    pub(super) fn dead_lettering(&self, command: &Command) -> Result<DeadLettering, QueueId> {
-        let Some(slice) = self.slice(command.queue) else {
+    pub(super) fn dead_lettering(
+        &self,
+        queue: QueueId,
+        operation: &Operation,
+    ) -> Result<DeadLettering, QueueId> {
+        let Some(slice) = self.slice(queue) else {
             return Ok(DeadLettering::default());
         };
         let keeps_expired = slice.options().on_expiry == Some(OnExpiry::DeadLetter);
-        let makes_dead_letters = match command.operation {
+        let makes_dead_letters = match operation {
             Operation::Receive { .. } => true,
             Operation::RunTimers => keeps_expired,
             _ => false,
@@ -54,7 +58,7 @@ impl Partition {
         else {
             return Ok(DeadLettering::default());
         };
-        match self.dead_letter_route(command.queue, redrive) {
+        match self.dead_letter_route(queue, redrive) {
             DeadLetterRoute::Here => Ok(DeadLettering::from(
                 redrive.max_receive_count,
                 self.transfers.room(),

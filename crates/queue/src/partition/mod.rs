@@ -28,7 +28,7 @@ mod redrive;
 mod remove;
 mod replays;
 mod time_of_day;
-mod timers;
+pub(crate) mod timers;
 mod topics;
 mod transfers;
 mod turns;
@@ -288,7 +288,7 @@ impl Partition {
     /// Applies an operation that concerns only its queue's slice.
     fn apply_on_slice(&mut self, command: &Command, first_ordinal: u32) -> Outcome {
         let Applied { now, .. } = self.applied;
-        let mut dead_lettering = match self.dead_lettering(command) {
+        let mut dead_lettering = match self.dead_lettering(command.queue, &command.operation) {
             Ok(dead_lettering) => dead_lettering,
             Err(target) => return without_effect(Reply::TargetNeeded { target }),
         };

@@ -3,15 +3,26 @@
 //! A scheduled message that is due enters its own slice as a transfer, so it gets a new name and comes after all that is
 //! there.
 
+use std::collections::BTreeSet;
+
 use super::transfers::Arrival;
 use super::{Partition, effects, without_effect};
-use crate::command::Command;
+use crate::command::{Command, Operation};
 use crate::ids::QueueId;
 use crate::messages::scheduled::{Clock, Moment};
 use crate::reply::{Outcome, Reply};
 
 /// The most scheduled messages that one command adds: about a millisecond of work.
 const DUE_MAX: usize = 500;
+
+/// What the leader has to do for the timers that are due.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct DueTimers {
+    /// The queues for which an [`Operation::RunTimers`] has work.
+    pub ready: BTreeSet<QueueId>,
+    /// The dead-letter queues whose descriptors the timers of further queues need first.
+    pub awaited_targets: BTreeSet<QueueId>,
+}
 
 impl Partition {
     /// The log time at which timers are next due, if the time of day is `day_offset_ms` ahead of it.
@@ -25,24 +36,31 @@ impl Partition {
         by_day.into_iter().chain(first(Clock::Log)).min()
     }
 
-    /// The queues for which a [`crate::Operation::RunTimers`] has work at `now`: up to `max` for each clock, those that have
-    /// been due for longest.
-    pub fn due_timers(&self, now: u64, day_offset_ms: i64, max: usize) -> Vec<QueueId> {
+    /// The timers that are due at `now`. Each clock contributes up to `max` ready queues, those that have been due for longest.
+    pub fn due_timers(&self, now: u64, day_offset_ms: i64, max: usize) -> DueTimers {
         let day_ms = now.saturating_add_signed(day_offset_ms);
-        let due = [Clock::Log, Clock::Day].into_iter().flat_map(|clock| {
+        let mut due = DueTimers::default();
+        for clock in [Clock::Log, Clock::Day] {
             let last = (Moment { now, day_ms }.on(clock), QueueId(u64::MAX));
-            self.agenda.timers[clock as usize].range(..=last).take(max)
-        });
-        let mut queues: Vec<QueueId> = due.map(|(_, queue)| *queue).collect();
-        queues.sort_unstable();
-        queues.dedup();
-        queues
+            let queues = self.agenda.timers[clock as usize].range(..=last);
+            let ready = queues.filter_map(|(_, queue)| {
+                match self.dead_lettering(*queue, &Operation::RunTimers) {
+                    Ok(_) => Some(*queue),
+                    Err(target) => {
+                        due.awaited_targets.insert(target);
+                        None
+                    }
+                }
+            });
+            due.ready.extend(ready.take(max));
+        }
+        due
     }
 
     /// Running timers twice is harmless, so the reply is not kept.
     pub(super) fn run_timers(&mut self, command: &Command) -> Outcome {
         let (queue, moment) = (command.queue, self.moment());
-        let mut dead_lettering = match self.dead_lettering(command) {
+        let mut dead_lettering = match self.dead_lettering(queue, &command.operation) {
             Ok(dead_lettering) => dead_lettering,
             Err(target) => return without_effect(Reply::TargetNeeded { target }),
         };

@@ -99,8 +99,11 @@ fn an_outage_of_three_days_does_not_shift_a_due_time() {
         // Log time covers 15 minutes of an outage.
         let (restart, offset_ms) = (15 * MINUTE, 3 * DAY - 15 * MINUTE);
         assert_eq!(
-            queue.partition.due_timers(restart, offset_ms as i64, 1),
-            [QUEUE]
+            queue
+                .partition
+                .due_timers(restart, offset_ms as i64, 1)
+                .ready,
+            [QUEUE].into()
         );
         queue.set_level_and_day(restart, Feature::QueueOptions.level(), offset_ms as i64);
         assert_eq!(texts_at(&mut queue, restart), ["day"]);

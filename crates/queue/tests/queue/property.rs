@@ -223,13 +223,21 @@ impl Run {
         let offset_ms = self.model.day_offset_ms;
         for now in [self.now, self.now + SECOND, self.now + 16 * MINUTE] {
             let due = self.partition.due_timers(now, offset_ms, QUEUES.len());
+            let is_any_due = !due.ready.is_empty() || !due.awaited_targets.is_empty();
             let next = self.partition.next_timer(offset_ms);
-            assert_eq!(next.is_some_and(|at| at <= now), !due.is_empty());
+            assert_eq!(next.is_some_and(|at| at <= now), is_any_due);
             for id in QUEUES
                 .into_iter()
                 .filter(|id| self.model.has_timer_work(*id, now))
             {
-                assert!(due.contains(&id), "{id} at {now} after {commands:#?}");
+                let descriptor = self.partition.descriptor(id);
+                let redrive = descriptor.and_then(|source| source.redrive.as_ref());
+                let waits =
+                    redrive.is_some_and(|redrive| due.awaited_targets.contains(&redrive.target));
+                assert!(
+                    due.ready.contains(&id) || waits,
+                    "{id} at {now} after {commands:#?}"
+                );
             }
         }
         if let ([command], [Reply::TimersRun { has_more }]) = (commands, replies) {
@@ -237,7 +245,7 @@ impl Run {
             // A scheduled message may arrive already expired.
             let is_due = *has_more || self.model.has_timer_work(command.queue, self.now);
             let has_arrivals = self.model.arrived.contains(&command.queue);
-            assert!(due.contains(&command.queue) == is_due || (has_arrivals && !is_due));
+            assert!(due.ready.contains(&command.queue) == is_due || (has_arrivals && !is_due));
         }
     }
 

@@ -158,7 +158,12 @@ impl Queue {
     pub fn run_timers(&mut self, now: u64) -> usize {
         let offset_ms = self.partition.day_offset_ms(now);
         for commands in 0..1_000 {
-            let Some(queue) = self.partition.due_timers(now, offset_ms, 1).pop() else {
+            let Some(queue) = self
+                .partition
+                .due_timers(now, offset_ms, 1)
+                .ready
+                .pop_last()
+            else {
                 return commands;
             };
             let reply = self.apply_to(now, queue, Operation::RunTimers);

@@ -160,7 +160,7 @@ impl LeaderTask {
     }
 
     /// Whether the owner of a queue is within its share of the waiting calls.
-    fn has_place_for(&self, queue: QueueId) -> bool {
+    pub(super) fn has_place_for(&self, queue: QueueId) -> bool {
         let free = self.free_places();
         is_within_share(self.limits.calls - free, free)
             || is_within_share(self.places_of(self.owner_of(queue)), free)

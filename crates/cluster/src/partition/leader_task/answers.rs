@@ -1,21 +1,15 @@
-//! Follows up applied commands: answers callers, wakes long polls, and fetches descriptors that the machine
-//! lacked.
+//! Follows up applied commands: answers callers, and wakes long polls.
 
 use std::sync::Arc;
-use std::time::Duration;
 
-use hikyaku_queue::{Descriptor, Effects, Operation, QueueId, Reply, Sent};
+use hikyaku_queue::{Effects, Operation, Reply, Sent};
 use std::sync::atomic::Ordering;
 use tokio::time::Instant;
 
-use super::{Fetched, LeaderTask};
-use crate::metadata::control_plane::ControlUnavailable;
-use crate::partition::call::{Answered, Call, SubmitError, own_call};
+use super::LeaderTask;
+use crate::partition::call::{Answered, Call};
 use crate::partition::pending_deliveries::Contention;
 use crate::partition::unconfirmed_deliveries::UnconfirmedDeliveries;
-
-/// A write that has waited longer for a descriptor is repeated, so that its router does not measure the wait.
-const MEASURED_FETCH_MAX: Duration = Duration::from_millis(20);
 
 impl LeaderTask {
     pub(super) fn answer(&mut self, mut call: Call, reply: Reply, now_ms: u64) {
@@ -77,7 +71,11 @@ impl LeaderTask {
         }
         match reply {
             Reply::DescriptorNeeded { .. } => self.wait_for_descriptor(call, queue),
-            Reply::TargetNeeded { target } => self.wait_for_target(call, target),
+            // The next round of timers fetches the descriptor, and meanwhile leaves this queue out.
+            Reply::TargetNeeded { .. } if call.command.operation == Operation::RunTimers => {
+                self.timers.applied(false, Instant::now());
+            }
+            Reply::TargetNeeded { target } => self.wait_for_descriptor(call, target),
             Reply::Received(_) if !found => self.park_or_answer(call, now_ms),
             Reply::Received(deliveries) => {
                 let receive = call.command.request_id;
@@ -166,127 +164,4 @@ impl LeaderTask {
             }
         }
     }
-
-    /// Keeps a call until the descriptor of `queue` is here: its own queue or the dead-letter queue.
-    pub(super) fn wait_for_descriptor(&mut self, mut call: Call, queue: QueueId) {
-        call.granted = false;
-        if !self.without_descriptor.has(queue) {
-            let is_target = call.command.queue != queue;
-            let refetch_at = self
-                .without_descriptor
-                .pause_end(queue)
-                .filter(|_| is_target);
-            self.fetch_descriptor(queue, self.descriptor_pause(queue).max(refetch_at));
-        }
-        let owner = self.owner_of(call.command.queue);
-        self.without_descriptor.push(queue, owner, call);
-    }
-
-    /// Keeps a call until its queue's dead-letter queue has a descriptor here that includes this partition.
-    fn wait_for_target(&mut self, call: Call, target: QueueId) {
-        if call.command.operation == Operation::RunTimers {
-            // The timers of other queues must not wait. The next round proposes this queue again.
-            self.timers.applied(false, Instant::now());
-            if self.without_descriptor.has(target) {
-                return;
-            }
-        }
-        self.wait_for_descriptor(call, target);
-    }
-
-    /// Requests a descriptor from the metadata leader, after the end of a pause. [`Self::fetched`] gets the result.
-    pub(super) fn fetch_descriptor(&mut self, queue: QueueId, pause_end: Option<Instant>) {
-        let control = self.view.control.clone();
-        let started = Instant::now();
-        self.fetches.push(Box::pin(async move {
-            if let Some(until) = pause_end {
-                tokio::time::sleep_until(until).await;
-            }
-            let descriptor = control.describe(queue).await;
-            Fetched {
-                queue,
-                descriptor,
-                duration: started.elapsed(),
-            }
-        }));
-    }
-
-    /// Proposes a descriptor, and then the calls that need it. They may be for a source of its queue.
-    fn enqueue_behind(&mut self, descriptor: Descriptor, calls: Vec<Call>) {
-        let queue = descriptor.id;
-        let put = own_call(self.own_command(queue, Operation::PutDescriptor(descriptor)));
-        self.enqueue_with(calls.first().map_or(queue, |it| it.command.queue), put);
-        for call in calls {
-            self.enqueue(call);
-        }
-    }
-
-    pub(super) fn fetched(&mut self, fetched: Fetched) {
-        let queue = fetched.queue;
-        let mut calls = self.without_descriptor.take(queue);
-        if let Ok(descriptor) = &fetched.descriptor {
-            let held_version = self
-                .group
-                .with_machine(|machine| machine.0.descriptor(queue).map(|held| held.version));
-            if held_version.is_some()
-                && descriptor.as_ref().map(|fetched| fetched.version) <= held_version
-            {
-                self.without_descriptor.pause(queue, Instant::now());
-            }
-        }
-        match fetched.descriptor {
-            Ok(Some(descriptor)) => {
-                if fetched.duration > MEASURED_FETCH_MAX {
-                    self.retry_writes(&mut calls);
-                }
-                self.enqueue_behind(descriptor, calls);
-            }
-            Ok(None) => {
-                let now_ms = self.now_ms();
-                let own = |call: &Call| call.command.queue == queue;
-                let (own, others): (Vec<Call>, Vec<Call>) = calls.into_iter().partition(own);
-                let is_swept = own.is_empty() && self.view.catalogue.is_probably_deleted(queue);
-                for call in own {
-                    call.answer(Reply::QueueGone, now_ms);
-                }
-                if is_swept || !others.is_empty() {
-                    self.enqueue_behind(Descriptor::of_a_gone_queue(queue), others);
-                }
-            }
-            Err(ControlUnavailable) => {
-                for call in calls {
-                    let leader_node = self.leadership.borrow().leader_node;
-                    call.refuse(SubmitError::NotLeader {
-                        leader_node,
-                        no_effect: true,
-                    });
-                }
-            }
-        }
-    }
-
-    /// Makes the routers repeat the writes that have waited for a descriptor, and leaves the other calls.
-    ///
-    /// A router measures only first attempts. Otherwise it would take the wait for congestion, and slow other tenants.
-    fn retry_writes(&self, calls: &mut Vec<Call>) {
-        let leader_node = self.leadership.borrow().leader_node;
-        for write in calls.extract_if(.., |call| is_routed_write(call)) {
-            write.refuse(SubmitError::NotLeader {
-                leader_node,
-                no_effect: true,
-            });
-        }
-    }
-}
-
-/// Whether a router measures the latency of the call.
-fn is_routed_write(call: &Call) -> bool {
-    call.answer.is_some()
-        && matches!(
-            call.command.operation,
-            Operation::Send { .. }
-                | Operation::Delete { .. }
-                | Operation::Publish(_)
-                | Operation::Emit(_)
-        )
 }

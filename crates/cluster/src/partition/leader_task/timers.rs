@@ -52,12 +52,15 @@ impl LeaderTask {
             self.timers.next_ms = machine.0.next_timer(time.day_offset_ms);
             machine.0.due_timers(time.now_ms, time.day_offset_ms, room)
         });
+        for target in due.awaited_targets {
+            self.fetch_for_timers(target);
+        }
         let wanted = self
             .timers
-            .commands_for(due.len(), self.pacing.commit_time());
+            .commands_for(due.ready.len(), self.pacing.commit_time());
         let commands = wanted.min(self.free_places());
         self.timers.start(commands, now);
-        for queue in due.into_iter().cycle().take(commands) {
+        for &queue in due.ready.iter().cycle().take(commands) {
             self.enqueue(own_call(self.own_command(queue, Operation::RunTimers)));
         }
     }
