@@ -2,7 +2,7 @@
 //!
 //! Sends are repeated until they are acknowledged, so each message is stored exactly once, in the order of its number.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::num::NonZeroU32;
 use std::ops::{Range, RangeInclusive};
 use std::time::Duration;
@@ -36,6 +36,8 @@ pub struct History {
     url: String,
     /// What was consumed from it, by number.
     originals: BTreeMap<usize, Received>,
+    /// The numbers of the messages that may have been stored while the cluster held an outage.
+    sent_during_hold: BTreeSet<usize>,
 }
 
 /// A FIFO topic with an archive.
@@ -50,16 +52,22 @@ impl History {
         Self {
             url: client.create_queue("history.fifo", attributes).await,
             originals: BTreeMap::new(),
+            sent_during_hold: BTreeSet::new(),
         }
     }
 
     /// Sends these messages with a pause after each batch, and then consumes them. Only the history has them afterwards.
     pub async fn append(&mut self, client: &mut Client, numbers: Range<usize>, pause: Duration) {
-        for batch in messages(numbers.clone()).chunks(BATCH) {
+        let messages = messages(numbers.clone());
+        let numbers: Vec<usize> = numbers.collect();
+        for (batch, batch_numbers) in messages.chunks(BATCH).zip(numbers.chunks(BATCH)) {
+            let began = client.now();
             client.send_deduplicated(&self.url, batch).await;
+            if began < client.slept.counted_from() {
+                self.sent_during_hold.extend(batch_numbers);
+            }
             sleep(pause).await;
         }
-        let numbers: Vec<usize> = numbers.collect();
         self.originals
             .extend(consume(client, &self.url, &numbers).await);
     }
@@ -74,12 +82,16 @@ impl History {
         sent_ms[0]..=sent_ms[sent_ms.len() - 1]
     }
 
-    /// The numbers of the messages whose timestamps are before a time, from the last to the first.
-    fn latest_before(&self, time_ms: u64) -> impl Iterator<Item = usize> {
-        let originals = self.originals.iter().rev();
+    /// The numbers of the messages that a hold has dated before a time. Their real time may be later.
+    fn held_before(&self, time_ms: u64) -> Vec<usize> {
+        let originals = self.originals.iter();
         originals
-            .filter(move |(_, original)| original.number("SentTimestamp") < time_ms)
+            .filter(|(_, original)| original.number("SentTimestamp") < time_ms)
             .map(|(number, _)| *number)
+            .filter(|number| {
+                self.sent_during_hold.contains(number) || self.is_from_held_partition(*number)
+            })
+            .collect()
     }
 
     /// Whether a message is dated long before another message of its batch, or of an earlier batch.
@@ -141,33 +153,30 @@ impl History {
         }
         let originals = self.originals.iter();
         let originals = originals.filter(|(_, it)| period.contains(&it.number("SentTimestamp")));
-        let mut numbers: Vec<usize> = originals.map(|(number, _)| *number).collect();
-        let has_wrong_start = replay.started_ms > period.end() + SHORT_OUTAGE_MS_MAX;
-        let is_cluster_held = has_wrong_start && !client.slept.counted_from().is_zero();
-        // During a hold, the real time of the last messages before the period may lie in it.
-        let earlier = self.latest_before(*period.start());
-        let held = earlier.filter(|number| is_cluster_held || self.is_from_held_partition(*number));
-        let surplus = (replay.copied as usize).saturating_sub(numbers.len());
-        numbers.extend(held.take(surplus));
-        numbers.sort_unstable();
+        let numbers: Vec<usize> = originals.map(|(number, _)| *number).collect();
+        // A replay finds the messages of a hold at their real time, which may lie in the period.
+        let optional = self.held_before(*period.start());
         let sent_ms = self
             .originals
             .values()
             .map(|original| original.number("SentTimestamp"));
         let sent_ms: Vec<u64> = sent_ms.collect();
-        assert_eq!(
-            (replay.status, replay.copied),
-            (ReplayStatus::Completed, numbers.len() as u64),
-            "{replay:?} of messages sent at {sent_ms:?}"
+        let copied = replay.copied as usize;
+        let expected = numbers.len()..=numbers.len() + optional.len();
+        assert!(
+            replay.status == ReplayStatus::Completed && expected.contains(&copied),
+            "{replay:?} instead of {expected:?} of the messages sent at {sent_ms:?}"
         );
         let destination = replay.destination.expect("the destination exists");
         let url = client.create_queue(&destination, json!({})).await;
-        for (number, copy) in consume(client, &url, &numbers).await {
+        let copies = consume_after(client, &url, &optional, &numbers).await;
+        assert_eq!(copies.len(), copied, "the copies in {url}");
+        for (number, copy) in copies {
             let original = self.originals[&number].id.as_str();
             assert_eq!(copy.attribute("Hikyaku.ReplayOf"), Some(original));
             assert_ne!(copy.id, original);
         }
-        numbers.len()
+        copied
     }
 }
 
@@ -265,14 +274,14 @@ pub async fn consume(
     url: &str,
     numbers: &[usize],
 ) -> BTreeMap<usize, Received> {
-    consume_after(client, url, 0..0, numbers).await
+    consume_after(client, url, &[], numbers).await
 }
 
 /// Like [`consume`], but any of the `optional` messages may precede the others of its group.
 pub async fn consume_after(
     client: &mut Client,
     url: &str,
-    optional: Range<usize>,
+    optional: &[usize],
     numbers: &[usize],
 ) -> BTreeMap<usize, Received> {
     let mut consumed = BTreeMap::<usize, Received>::new();

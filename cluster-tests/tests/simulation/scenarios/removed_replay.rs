@@ -48,7 +48,7 @@ pub fn leader_fails_after_removal(seed: u64) -> Outcome {
         consume_after(
             &mut client,
             &url,
-            0..ARCHIVED,
+            &Vec::from_iter(0..ARCHIVED),
             &Vec::from_iter(ARCHIVED..ALL),
         )
         .await;
