@@ -50,6 +50,7 @@ pub mod divergence;
 pub mod exchange;
 pub mod participation;
 pub mod progress;
+mod rejoining;
 pub mod remembered;
 pub mod salvage;
 pub mod volume;
@@ -62,17 +63,13 @@ use std::time::Duration;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
 use hikyaku_proto::node as wire;
-use hikyaku_storage::{GroupLog, LogId};
-use openraft::raft::VoteRequest;
+use hikyaku_storage::GroupLog;
 use tokio::time::Instant;
 
 use crate::blocking::all_durable;
 use crate::config::FLUSH_TIMEOUT;
-use crate::consensus::codec;
-use crate::consensus::types::Vote;
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
-use crate::group::election_timer::vote_of;
 use crate::tick::until_tick;
 use crate::transport::clocks::Clocks;
 use crate::transport::peers::Peers;
@@ -80,6 +77,7 @@ use decision::{Answer, Decision, Evidence};
 use exchange::{Answered, answer_for, send, voters_in};
 use participation::CopyStatus;
 use progress::Progress;
+use rejoining::{restart, skip_to_term};
 use remembered::{Mark, ProgressByGroup, RememberedReplicas, ReplicaKey};
 use volume::Volume;
 use voters::Voters;
@@ -151,12 +149,18 @@ impl Checker {
         let mut calls = FuturesUnordered::new();
         let mut called: BTreeMap<u64, Instant> = BTreeMap::new();
         let mut calling = BTreeSet::new();
+        // The nodes whose call began before the wait of a replica ended. No pause follows such a call.
+        let mut outdated_calls = BTreeSet::new();
         let mut told: BTreeMap<u64, Reported> = BTreeMap::new();
         let mut inquiries: BTreeMap<ReplicaKey, Inquiry> = BTreeMap::new();
         let mut kept = Instant::now();
         let mut unresponsive = Vec::new();
         loop {
-            self.decide_all(&mut inquiries).await;
+            if self.decide_all(&mut inquiries).await {
+                // Report at once: a power cut may have taken what the others remembered.
+                called.clear();
+                outdated_calls.clone_from(&calling);
+            }
             self.warn_of_unresponsive_nodes(&inquiries, &mut unresponsive);
             let newest = inquiries.values().map(|it| it.since).max();
             let pause = match newest.map(|since| since.elapsed()) {
@@ -191,7 +195,9 @@ impl Checker {
                 Some(call) = calls.next(), if !calls.is_empty() => {
                     let call: Call = call;
                     calling.remove(&call.node);
-                    called.insert(call.node, Instant::now());
+                    if !outdated_calls.remove(&call.node) {
+                        called.insert(call.node, Instant::now());
+                    }
                     self.remembered.note_own(&call.told);
                     if call.answer.is_some() {
                         let told = told.entry(call.node).or_default();
@@ -372,7 +378,8 @@ impl Checker {
         self.remembered.keep(&self.directory).await;
     }
 
-    async fn decide_all(&self, inquiries: &mut BTreeMap<ReplicaKey, Inquiry>) {
+    /// Returns whether the wait of a replica has ended.
+    async fn decide_all(&self, inquiries: &mut BTreeMap<ReplicaKey, Inquiry>) -> bool {
         let marks = self.remembered.marks();
         let waiting: Vec<Arc<GroupCore>> = self
             .directory
@@ -401,6 +408,7 @@ impl Checker {
         if self.remembered.marks() != marks {
             self.remembered.keep(&self.directory).await;
         }
+        waiting.iter().any(|core| !waits(core))
     }
 
     /// Whether the replica need not wait any longer.
@@ -529,51 +537,6 @@ async fn suspend(core: &GroupCore, status: CopyStatus) {
     if core.leads() {
         // The core is reopened as a follower, also if it has died already.
         core.raft().shutdown().await.ok();
-    }
-}
-
-/// Votes for the replica itself in `term`, so that it casts no other vote up to that term; false if it cannot yet.
-async fn skip_to_term(core: &GroupCore, here: Progress, term: u64) -> bool {
-    let request = VoteRequest {
-        vote: Vote::new(term, core.replica),
-        last_log_id: here.last.map(codec::log_id_from_storage),
-        // A restarted follower begins with a lease of its last leader.
-        leadership_transfer_from: Some(vote_of(core)),
-    };
-    let voted = core.raft().vote(request).await;
-    voted.is_ok_and(|response| response.vote_granted)
-}
-
-/// Lets an old copy take part in the start from the most complete one; false when it cannot yet.
-async fn restart(
-    core: &GroupCore,
-    here: Progress,
-    remembered: Progress,
-    from: Option<LogId>,
-    term: u64,
-) -> bool {
-    if term > here.term && !skip_to_term(core, here, term).await {
-        return false;
-    }
-    let kept = from.map_or(0, |last| last.index);
-    let confirmed = remembered.last.map_or(0, |last| last.index);
-    tracing::error!(
-        group = core.id,
-        starts_from = kept,
-        may_be_missing = confirmed.saturating_sub(kept),
-        "a majority of replicas is stale: the group resumes from the most complete one, and later entries are lost; \
-         restart consumers, because an old receipt handle could delete a different message"
-    );
-    match from {
-        Some(from) if here.last < Some(from) => {
-            core.participation.resume(CopyStatus::Restarting { from });
-            false
-        }
-        Some(_) | None if core.participation.resume(CopyStatus::Current) => {
-            core.admit().await;
-            true
-        }
-        Some(_) | None => false,
     }
 }
 

@@ -269,3 +269,29 @@ async fn restarts_and_power_cuts_under_load_make_no_replica_old() {
     }
     assert!(sum > 100, "{sum} is no load");
 }
+
+/// A power cut takes what the others had only in memory. Node 3 then runs for a moment before its image returns.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_node_reports_its_progress_as_soon_as_it_has_started() {
+    let (setup, disks) = (Setup::default(), disks());
+    let members = led_by_the_first(&setup, &disks).await;
+    add_some(&members[0], 10).await;
+    all_have(&members, 10).await;
+    let image = Arc::new(disks[2].image());
+    let group = &members[0].groups[0];
+    group.transfer_leader(2).await.expect("asked");
+    until("node 2 leads", || members[1].groups[0].leadership().serving).await;
+    add_some(&members[1], 10).await;
+    all_have(&members, 20).await;
+    let survivors: Vec<_> = (1..)
+        .zip(members)
+        .zip(&disks)
+        .map(|((id, member), disk)| cut(&setup, id, member, disk))
+        .collect();
+
+    let mut members = setup.start_all(&survivors).await;
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    cut(&setup, 3, members.remove(2), &survivors[2]);
+    let back = setup.start(3, &image).await;
+    until("it is given up", || back.node.damaged().contains_key(&1)).await;
+}
