@@ -483,6 +483,13 @@ impl State {
         times.into_iter().filter(|time| *time <= latest).max()
     }
 
+    /// At most how long ago a follower made this estimate of the log time; 0 unless this replica leads.
+    fn age_ms(&self, estimate: Point) -> u64 {
+        let known = self.known.filter(|_| self.leading);
+        let now_us = known.map_or(0, |known| known.extended_to(estimate.at));
+        now_us.saturating_sub(estimate.time_us) / 1_000
+    }
+
     /// `None` without a log time or a confirmed offset.
     fn confirmed_time(&self, now: Duration) -> Option<DatedTime> {
         let time_ms = self.known?.extended_to(now) / 1_000;
@@ -547,13 +554,28 @@ impl GroupClock for LogClock {
 
     fn heard_follower(&self, node: u64, clock: FollowerClock) {
         let at = self.clock.elapsed();
+        let mut state = self.lock();
+        let estimate = Point::heard(clock.believed_time_ms, at);
+        // The follower's wall clock has advanced while a late response was on its way. Within that uncertainty the
+        // previous reading stands, so the response does not look like a clock that was set back.
+        let age_ms = estimate.map_or(0, |estimate| state.age_ms(estimate));
+        let previous = state
+            .others
+            .get(&node)
+            .filter(|_| age_ms > DAY_TOLERANCE_MS);
+        let wall_ms = previous
+            .map_or(0, |previous| previous.wall_ms_at(at))
+            .clamp(
+                clock.wall_clock_ms,
+                clock.wall_clock_ms.saturating_add(age_ms),
+            );
         let other = Other {
-            wall_ms: clock.wall_clock_ms,
-            estimate: Point::heard(clock.believed_time_ms, at),
+            wall_ms,
+            estimate,
             noted: clock.noted,
             at,
         };
-        let others = &mut self.lock().others;
+        let others = &mut state.others;
         others.retain(|_, other| at.saturating_sub(other.at) < READING_LIFETIME);
         others.insert(node, other);
     }

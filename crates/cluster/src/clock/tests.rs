@@ -483,3 +483,27 @@ fn the_clocks_of_former_members_do_not_count() {
     clock.heard_follower(6, follower(YEAR_MS + 2 * HOUR_MS, 0));
     assert_eq!(clock.dated_time().day_ms, YEAR_MS + 2 * HOUR_MS);
 }
+
+#[test]
+fn late_responses_do_not_set_the_time_of_day_back() {
+    const START_MS: u64 = 50_000;
+    const PAUSE_MS: u64 = 23_000;
+    let (hands, clock) = clock_at(START_MS);
+    let hear_both = |wall_ms, believed_time_ms| {
+        for node in [2, 3] {
+            clock.heard_follower(node, follower(wall_ms, believed_time_ms));
+        }
+    };
+    hear_both(START_MS, 0);
+    clock.lead(applied(0));
+    assert_eq!(clock.day_offset_ms(), 0);
+
+    // All machines pause while responses are on their way.
+    hands.pass(PAUSE_MS);
+    hear_both(START_MS, START_MS);
+    assert_eq!(clock.day_offset_ms(), 0);
+
+    // A prompt response with the same wall clock shows that the clock was set back.
+    hear_both(START_MS, START_MS + PAUSE_MS);
+    assert_eq!(clock.day_offset_ms(), -PAUSE_MS.cast_signed());
+}
