@@ -296,7 +296,7 @@ pub async fn consume_after(
             }
             let mut group = numbers.iter().filter(|it| *it % GROUPS == number % GROUPS);
             if optional.contains(&number) {
-                let is_late = group.any(|later| consumed.contains_key(later));
+                let is_late = group.any(|other| *other > number && consumed.contains_key(other));
                 assert!(!is_late, "{url} has message {number} after a later one");
             } else {
                 let next = group.find(|it| !consumed.contains_key(it));
