@@ -31,12 +31,6 @@ const FLOOD_ROUNDS: u32 = 48;
 /// tenant's delays then lower the router's target in three steps, one per second, beginning after up to 2 s.
 const ADAPTATION: Duration = Duration::from_secs(5);
 
-/// The most latency of the steady tenant beside the flood, as a multiple of its usual latency.
-///
-/// A lowered target recovers until the tenant counts as delayed again, which is at about 5.5 times the usual latency. The
-/// latency rises by another multiple before two reports have reached the router. A target that is never lowered gives over 8.
-const SLOWDOWN_MAX: u32 = 7;
-
 /// The pause after each send of the steady tenant.
 const STEADY_PAUSE: Duration = Duration::from_millis(40);
 
@@ -102,9 +96,10 @@ async fn flood_the_router(fixture: &Fixture) {
     let flooded = median_latency_during(&steady, &queue, flood).await;
     let flood_latency = began.elapsed() / FLOOD_ROUNDS;
 
+    // Without protection, both tenants wait in the same queue.
     println!("steady: {usual:?}, then {adapting:?}, then {flooded:?}; flood: {flood_latency:?}");
     assert!(
-        flooded < usual * SLOWDOWN_MAX,
+        flooded < usual + flood_latency / 5,
         "a steady tenant waits behind a flood"
     );
     set_bandwidth(fixture, None);
