@@ -4291,6 +4291,9 @@ pub struct ProgressResponse {
     /// what these had confirmed when that was reported last
     #[prost(message, repeated, tag = "3")]
     pub confirmed: ::prost::alloc::vec::Vec<ReplicaProgress>,
+    /// For the queried groups: the end of the log of each replica that can become the leader, open or not.
+    #[prost(message, repeated, tag = "35")]
+    pub candidates: ::prost::alloc::vec::Vec<ReplicaProgress>,
 }
 #[derive(Clone, PartialEq, ::prost::Message)]
 pub struct HostedReplica {

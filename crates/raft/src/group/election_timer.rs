@@ -81,7 +81,7 @@ impl Elections {
 
     /// Whether the replica may become the leader.
     pub fn is_eligible(&self, core: &GroupCore) -> bool {
-        core.participation.campaigns()
+        core.participation.campaigns_with(core.log.state().last)
             && !core.is_suspended_by_disk()
             && !self.clock_is_far_off.load(Ordering::Relaxed)
     }

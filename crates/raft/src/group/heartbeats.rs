@@ -111,7 +111,8 @@ fn ask_for_leadership(directory: &Directory) {
         let state = raft.server_metrics().borrow_watched().state;
         // A candidate's election may have failed, and its timer starts no other.
         let may_lead = matches!(state, ServerState::Follower | ServerState::Candidate);
-        if may_lead && core.participation.campaigns() && !core.log.watchdog().is_hung() {
+        let campaigns = core.participation.campaigns_with(core.log.state().last);
+        if may_lead && campaigns && !core.log.watchdog().is_hung() {
             let before_voting = true;
             drop(raft.trigger().elect(before_voting).now_or_never());
         }

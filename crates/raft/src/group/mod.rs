@@ -237,8 +237,10 @@ impl GroupCore {
     /// From now on the replica takes part in its group.
     pub async fn admit(&self) {
         self.participation.set(CopyStatus::Current);
-        // A core that died campaigns when it is opened again.
-        begin_to_campaign(&self.raft(), self.replica).await.ok();
+        if self.participation.campaigns_with(self.log.state().last) {
+            // A core that died campaigns when it is opened again.
+            begin_to_campaign(&self.raft(), self.replica).await.ok();
+        }
     }
 
     /// Puts a freshly opened core in the place of one that died.

@@ -53,7 +53,7 @@ pub fn check_report(core: &GroupCore, report: &wire::ReplicaProgress) {
     if core.machine.history().contradicts(id.index, id.leader.term) {
         core.participation.needs_comparison.send_replace(true);
     } else {
-        core.participation.note_committed(id);
+        core.participation.require_entry(id);
     }
 }
 

@@ -12,8 +12,10 @@
 //! **Where it is remembered.** Each node reports its replicas' progress to the nodes of their groups once a second
 //! while it changes, and they keep it in a note beside the log, written every few seconds. A node that was
 //! away hears what it missed when it starts: others answer its questions with the progress of their own
-//! replicas too. A leader knows more: what each follower confirmed to it, to the entry. An image is older than
-//! a second, so all that it lacks is remembered unless every node that knew lost its power at that moment.
+//! replicas too. A leader knows more: what each follower confirmed to it, to the entry.
+//!
+//! **What is not remembered.** If the other nodes crash, they forget the last seconds, and an image may go unnoticed.
+//! [`candidates`] keeps the votes of such an image from electing a leader that lacks a committed entry.
 //!
 //! **When a replica is opened** it takes part in nothing ([`participation`]) until the nodes of the other voters
 //! have said what they remember of it: all of them, or after [`ANSWER_TIMEOUT`] so many that they make a
@@ -45,6 +47,7 @@
 //!
 //! The rules are in `decision`, without clock or network.
 
+pub mod candidates;
 mod decision;
 pub mod divergence;
 pub mod exchange;
@@ -336,6 +339,9 @@ impl Checker {
                 Some(Answered::Known(response)) => {
                     let voters = voters_in(response, core.id);
                     inquiry.reported_voters.insert(call.node, voters);
+                    if self.volume.had(asked) {
+                        candidates::restrict_votes(&core, response);
+                    }
                     answer_for(&core, response)
                 }
             };

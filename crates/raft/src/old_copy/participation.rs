@@ -10,9 +10,9 @@ use hikyaku_tasks::Mutex;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-/// How long a reported commit restricts votes: long enough for the reporter to be elected. Bounded, since the reporter
-/// may have diverged.
-const REPORT_LIFETIME: Duration = Duration::from_secs(10);
+/// How long a reported entry restricts votes: long enough for the reporter to be elected, even if a wrong clock lets
+/// it campaign only every 10 s. Bounded, since the reporter may have diverged or stopped.
+const REPORT_LIFETIME: Duration = Duration::from_secs(15);
 
 /// Whether the log of a replica is an old copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -49,8 +49,10 @@ pub struct Participation {
     status: Arc<Mutex<CopyStatus>>,
     /// Whether a forced recovery relies on this replica not to vote while it is stale. Set under the lock of `status`.
     is_held: Arc<AtomicBool>,
-    /// The highest entry that another replica recently reported as committed, and when.
-    reported: Arc<Mutex<Option<(LogId, Instant)>>>,
+    /// The highest entry that another replica recently reported and that may be committed.
+    reported: RecentMaximum<LogId>,
+    /// The highest term of an entry that another replica reported while this replica was starting.
+    term_at_start: RecentMaximum<u64>,
     /// True while a comparison of its history with those of the other replicas is requested.
     pub needs_comparison: watch::Sender<bool>,
 }
@@ -60,7 +62,8 @@ impl Participation {
         Self {
             status: Arc::new(Mutex::new(status)),
             is_held: Arc::default(),
-            reported: Arc::default(),
+            reported: RecentMaximum(Arc::default()),
+            term_at_start: RecentMaximum(Arc::default()),
             needs_comparison: watch::Sender::new(false),
         }
     }
@@ -110,31 +113,61 @@ impl Participation {
         self.status() == CopyStatus::Current
     }
 
+    /// Whether it may start an election with a log that ends there. A candidate votes for itself.
+    pub fn campaigns_with(&self, last: Option<LogId>) -> bool {
+        self.campaigns() && self.votes_for(last)
+    }
+
     /// Whether it may vote for a candidate whose log ends there.
     pub fn votes_for(&self, last: Option<LogId>) -> bool {
         match self.status() {
             CopyStatus::Checking | CopyStatus::Old | CopyStatus::Diverged => false,
-            CopyStatus::Current => last >= self.reported().map(|(id, _)| id),
+            CopyStatus::Current => last >= self.reported.get(),
             CopyStatus::Restarting { from } => last >= Some(from),
         }
     }
 
-    /// Records an entry that another replica has committed. Only a majority of stale replicas could elect a
-    /// candidate without it.
-    pub fn note_committed(&self, id: LogId) {
-        let mut reported = self.reported();
-        if reported.is_none_or(|(highest, _)| id >= highest) {
-            *reported = Some((id, Instant::now()));
-        }
+    /// Makes the replica vote only for candidates that have this entry, for [`REPORT_LIFETIME`]. If the entry is
+    /// committed, only the votes of stale replicas could elect another candidate.
+    pub fn require_entry(&self, id: LogId) {
+        self.reported.raise(id);
     }
 
-    fn reported(&self) -> MutexGuard<'_, Option<(LogId, Instant)>> {
-        let mut reported = self.reported.lock();
-        reported.take_if(|(_, at)| at.elapsed() >= REPORT_LIFETIME);
-        reported
+    /// Makes the replica reject leaders of earlier terms, for [`REPORT_LIFETIME`]. A replica from an image may have
+    /// forgotten that it voted in `term`.
+    pub fn reject_leaders_before(&self, term: u64) {
+        self.term_at_start.raise(term);
+    }
+
+    /// Whether it may accept entries from the leader of this term.
+    pub fn follows(&self, term: u64) -> bool {
+        Some(term) >= self.term_at_start.get()
     }
 
     fn lock(&self) -> MutexGuard<'_, CopyStatus> {
         self.status.lock()
+    }
+}
+
+/// The highest value that was reported, until [`REPORT_LIFETIME`] after its last report. Clones share the value.
+#[derive(Clone)]
+struct RecentMaximum<T>(Arc<Mutex<Option<(T, Instant)>>>);
+
+impl<T: Copy + Ord> RecentMaximum<T> {
+    fn get(&self) -> Option<T> {
+        self.lock().map(|(value, _)| value)
+    }
+
+    fn raise(&self, value: T) {
+        let mut highest = self.lock();
+        if highest.is_none_or(|(highest, _)| value >= highest) {
+            *highest = Some((value, Instant::now()));
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Option<(T, Instant)>> {
+        let mut highest = self.0.lock();
+        highest.take_if(|(_, at)| at.elapsed() >= REPORT_LIFETIME);
+        highest
     }
 }

@@ -71,7 +71,7 @@ impl Volume {
 }
 
 /// A crash after installing a snapshot leaves the log behind the checkpoint until the group is opened.
-fn end_of(log: &Log, group: GroupId) -> Progress {
+pub(super) fn end_of(log: &Log, group: GroupId) -> Progress {
     let log = log.group(group);
     let last = log.checkpoint_ids().into_iter().max();
     Progress::end_of(&log).max(Progress { term: 0, last })

@@ -106,9 +106,14 @@ impl Peer for PeerService {
         let RequestServer {
             directory,
             remembered,
+            log,
             ..
         } = &self.server;
-        let answer = old_copy::exchange::answer(directory, remembered, request.get_ref());
+        let request = request.get_ref();
+        let answer = wire::ProgressResponse {
+            candidates: old_copy::candidates::local_candidates(directory, remembered, log, request),
+            ..old_copy::exchange::answer(directory, remembered, request)
+        };
         Ok(Response::new(answer))
     }
 

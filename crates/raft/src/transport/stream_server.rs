@@ -309,6 +309,8 @@ enum Refusal {
     DiskHung,
     #[error("the replica only votes for a candidate with a more complete log")]
     TooShort,
+    #[error("another replica has entries of a later leader")]
+    Deposed,
     #[error(transparent)]
     Diverged(#[from] Conflict),
     #[error(transparent)]
@@ -323,7 +325,9 @@ impl From<Refusal> for Answer {
             Refusal::NoSuchReplica(_) => Reason::NoSuchReplica,
             Refusal::DiskHung => Reason::Slow,
             Refusal::Malformed(_) | Refusal::Inconsistent(_) => Reason::Malformed,
-            Refusal::Stopped(_) | Refusal::TooShort | Refusal::Diverged(_) => Reason::Stopped,
+            Refusal::Stopped(_) | Refusal::TooShort | Refusal::Deposed | Refusal::Diverged(_) => {
+                Reason::Stopped
+            }
         };
         failure(reason, refusal.to_string())
     }
@@ -359,6 +363,10 @@ async fn put_append(
     append: wire::Append,
 ) -> Result<wire::AppendResponse, Refusal> {
     divergence::check_append(core, &append)?;
+    let term = append.vote.map(|vote| vote.term);
+    if term.is_some_and(|term| !core.participation.follows(term)) {
+        return Err(Refusal::Deposed);
+    }
     let came = Instant::now();
     let leader_time = DatedTime {
         time_ms: append.leader_time_ms,

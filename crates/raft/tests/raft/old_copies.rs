@@ -295,3 +295,97 @@ async fn a_node_reports_its_progress_as_soon_as_it_has_started() {
     let back = setup.start(3, &image).await;
     until("it is given up", || back.node.damaged().contains_key(&1)).await;
 }
+
+/// The disks after a power cut that took what nodes 1 and 2 remember. Nodes 1 and 3 had the last ten of twenty entries,
+/// but node 3's disk is an image without them. The link between nodes 1 and 2 is down.
+async fn disks_with_an_unnoticed_image(setup: &Setup) -> Vec<Arc<SimDisk>> {
+    let disks = disks();
+    let members = led_by_the_first(setup, &disks).await;
+    add_some(&members[0], 10).await;
+    all_have(&members, 10).await;
+    let image = Arc::new(disks[2].image());
+    setup.wires.between(1, 2, LinkState::Drops);
+    add_some(&members[0], 10).await;
+    let mut survivors: Vec<_> = (1..)
+        .zip(members)
+        .zip(&disks)
+        .map(|((id, member), disk)| cut(setup, id, member, disk))
+        .collect();
+    survivors[2] = image;
+    survivors
+}
+
+fn leads(member: &Member) -> bool {
+    member.groups[0].leadership().serving
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_unnoticed_image_elects_no_leader_that_lacks_the_entries_of_a_running_voter() {
+    let setup = Setup::default();
+    let disks = disks_with_an_unnoticed_image(&setup).await;
+    let members = setup.start_all(&disks).await;
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    assert!(members[2].node.old_copies().is_empty(), "nobody remembers");
+
+    // Node 1 is too slow to win the first election.
+    setup.set_links(1, LinkState::Drops);
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert!(!members[1..].iter().any(leads));
+
+    setup.set_links(1, LinkState::Up);
+    all_have(&members, 20).await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_unnoticed_image_waits_for_a_voter_whose_node_is_still_opening_it() {
+    let setup = Setup::default();
+    let disks = disks_with_an_unnoticed_image(&setup).await;
+    setup.set_links(1, LinkState::Up);
+    let mut members = vec![
+        setup.start_empty(1, &disks[0]).await,
+        setup.start(2, &disks[1]).await,
+        setup.start(3, &disks[2]).await,
+    ];
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert!(members[2].node.old_copies().is_empty(), "nobody remembers");
+    assert!(!members[1..].iter().any(leads));
+
+    let group = open(&members[0].node, 1, 1).await.expect("opens");
+    members[0].groups.push(group);
+    all_have(&members, 20).await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_voter_with_a_longer_log_is_not_awaited_forever() {
+    let setup = Setup::default();
+    let disks = disks_with_an_unnoticed_image(&setup).await;
+    let members = setup.start_all(&disks).await;
+    tokio::time::sleep(Duration::from_millis(200)).await;
+    setup.set_links(1, LinkState::Drops);
+    tokio::time::sleep(LONG).await;
+    assert!(members[1..].iter().any(leads));
+}
+
+/// Node 1 still leads in the term of the image. Nodes 2 and 3 have committed entries in a later term.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn an_unnoticed_image_gives_a_deposed_leader_no_majority() {
+    let (setup, disks) = (Setup::default(), disks());
+    let mut members = led_by_the_first(&setup, &disks).await;
+    add_some(&members[0], 10).await;
+    all_have(&members, 10).await;
+    let image = Arc::new(disks[2].image());
+    setup.set_links(1, LinkState::Drops);
+    let mut others = members.split_off(1);
+    let leader = leader_of(&others, 0).await;
+    add_some(&others[leader], 10).await;
+    let survivor = cut(&setup, 2, others.remove(0), &disks[1]);
+    cut(&setup, 3, others.remove(0), &disks[2]);
+
+    setup.set_links(1, LinkState::Up);
+    let _opening = setup.start_empty(2, &survivor).await;
+    let restored = setup.start(3, &image).await;
+    let write = add(&members[0].groups[0], 100);
+    let written = tokio::time::timeout(Duration::from_secs(5), write).await;
+    assert!(restored.node.old_copies().is_empty(), "nobody remembers");
+    assert!(!matches!(written, Ok(Ok(_))), "{written:?}");
+}
