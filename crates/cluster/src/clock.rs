@@ -18,6 +18,7 @@
 //! outage that is at least as long counts as its correction, so long delays may end that much later.
 
 mod day_offset;
+mod other;
 mod outage;
 
 pub use day_offset::{DAY_TOLERANCE_MS, DayReading, TimeDoubt};
@@ -35,6 +36,7 @@ use smallvec::SmallVec;
 
 use crate::ports::Clock;
 use day_offset::{DayOffset, WallClocks};
+use other::Other;
 use outage::{Outage, SHORT_OUTAGE_MS_MAX, offset_of};
 
 /// How far a replica's estimate may be ahead of a log time that it hears, since clocks run at different
@@ -92,32 +94,6 @@ struct State {
     day_offset: DayOffset,
     /// The offset of this machine's own wall clock, for dates on a follower that has heard none.
     own_offset_ms: Option<i64>,
-}
-
-/// The clocks of another replica, and the elapsed time when they were read.
-#[derive(Clone, Copy)]
-struct Other {
-    /// Kept as it is, not as the difference from our wall clock, which may jump.
-    wall_ms: u64,
-    estimate: Option<Point>,
-    noted: DatedTime,
-    at: Duration,
-}
-
-impl Other {
-    /// An earlier release reports the note in its volume instead, which is older than its estimate.
-    fn confirmed_offset_ms(&self) -> Option<i64> {
-        let age_us = self
-            .estimate?
-            .time_us
-            .abs_diff(self.noted.time_ms.saturating_mul(1_000));
-        (age_us <= AGREED_US).then(|| offset_of(self.noted))?
-    }
-
-    fn wall_ms_at(&self, now: Duration) -> u64 {
-        self.wall_ms
-            .saturating_add(millis(now.saturating_sub(self.at)))
-    }
 }
 
 /// A log time, and the elapsed time at which it was true.
@@ -376,11 +352,11 @@ impl LogClock {
 
     fn median_wall_ms(&self, state: &State) -> u64 {
         let now = self.clock.elapsed();
-        state.median(&self.sorted_walls_ms(state, now), now)
+        let others = state.others.values().map(|other| other.wall_ms_at(now));
+        state.median(&self.sorted_with_own_wall(others), now)
     }
 
-    fn sorted_walls_ms(&self, state: &State, now: Duration) -> SmallVec<u64, 8> {
-        let others = state.others.values().map(|other| other.wall_ms_at(now));
+    fn sorted_with_own_wall(&self, others: impl Iterator<Item = u64>) -> SmallVec<u64, 8> {
         let walls = others.chain([self.clock.wall_ms()]);
         // Wall clocks that show more than an entry can carry must not stop the leader.
         let mut walls: SmallVec<u64, 8> =
@@ -393,10 +369,20 @@ impl LogClock {
     fn wall_clocks(&self, state: &State, now: Duration) -> Option<WallClocks> {
         let time_ms = (state.known?.extended_to(now) / 1_000).cast_signed();
         let offset = |wall_ms: u64| wall_ms.cast_signed() - time_ms;
-        let walls = self.sorted_walls_ms(state, now);
+        let others = state.others.values();
+        let walls = self.sorted_with_own_wall(others.clone().map(|other| other.wall_ms_at(now)));
+        let median_ms = offset(state.median(&walls, now));
+        let unseen_ms = if others.clone().any(Other::may_be_behind) {
+            let latest_walls = others.map(|other| other.latest_wall_ms_at(now));
+            let latest_walls = self.sorted_with_own_wall(latest_walls);
+            offset(state.median(&latest_walls, now)).abs_diff(median_ms)
+        } else {
+            0
+        };
         let majority = (state.voters.max(walls.len()) / 2 + 1).min(walls.len());
         Some(WallClocks {
-            median_ms: offset(state.median(&walls, now)),
+            median_ms,
+            unseen_ms,
             earliest_ms: offset(walls[walls.len() - majority]),
             latest_ms: offset(walls[majority - 1]),
         })
@@ -483,13 +469,6 @@ impl State {
         times.into_iter().filter(|time| *time <= latest).max()
     }
 
-    /// At most how long ago a follower made this estimate of the log time; 0 unless this replica leads.
-    fn age_ms(&self, estimate: Point) -> u64 {
-        let known = self.known.filter(|_| self.leading);
-        let now_us = known.map_or(0, |known| known.extended_to(estimate.at));
-        now_us.saturating_sub(estimate.time_us) / 1_000
-    }
-
     /// `None` without a log time or a confirmed offset.
     fn confirmed_time(&self, now: Duration) -> Option<DatedTime> {
         let time_ms = self.known?.extended_to(now) / 1_000;
@@ -552,31 +531,18 @@ impl GroupClock for LogClock {
             .unwrap_or_default()
     }
 
+    fn elapsed(&self) -> Duration {
+        self.clock.elapsed()
+    }
+
     fn heard_follower(&self, node: u64, clock: FollowerClock) {
         let at = self.clock.elapsed();
         let mut state = self.lock();
-        let estimate = Point::heard(clock.believed_time_ms, at);
-        // The follower's wall clock has advanced while a late response was on its way. Within that uncertainty the
-        // previous reading stands, so the response does not look like a clock that was set back.
-        let age_ms = estimate.map_or(0, |estimate| state.age_ms(estimate));
-        let previous = state
-            .others
-            .get(&node)
-            .filter(|_| age_ms > DAY_TOLERANCE_MS);
-        let wall_ms = previous
-            .map_or(0, |previous| previous.wall_ms_at(at))
-            .clamp(
-                clock.wall_clock_ms,
-                clock.wall_clock_ms.saturating_add(age_ms),
-            );
-        let other = Other {
-            wall_ms,
-            estimate,
-            noted: clock.noted,
-            at,
-        };
         let others = &mut state.others;
-        others.retain(|_, other| at.saturating_sub(other.at) < READING_LIFETIME);
+        // Readings outlast a pause of this machine until a request from after the pause has a response.
+        let asked_at = at.saturating_sub(clock.round_trip);
+        others.retain(|_, other| asked_at.saturating_sub(other.at) < READING_LIFETIME);
+        let other = Other::heard(clock, at, others.get(&node));
         others.insert(node, other);
     }
 }

@@ -1,5 +1,7 @@
 //! What a group needs from the state machine it replicates, and from the clock beside it.
 
+use std::time::Duration;
+
 use hikyaku_storage::LiveRun;
 
 /// A deterministic state machine: the same entries in the same order give the same state everywhere.
@@ -75,6 +77,8 @@ pub struct FollowerClock {
     pub believed_time_ms: u64,
     /// See [`GroupClock::noted_time`].
     pub noted: DatedTime,
+    /// The time from the request to the response. The follower read its clocks at some moment of that time.
+    pub round_trip: Duration,
 }
 
 /// The partition's clock, as far as replication carries it.
@@ -95,6 +99,9 @@ pub trait GroupClock: Send + Sync + 'static {
     /// The latest log time whose time of day this replica knows, for a leader that knows neither. After a stop of the
     /// whole cluster it is the one that the volume had noted.
     fn noted_time(&self) -> DatedTime;
+
+    /// The time since an arbitrary moment, by which round trips are measured. It includes pauses of the machine.
+    fn elapsed(&self) -> Duration;
 
     /// A follower answered.
     fn heard_follower(&self, node: u64, clock: FollowerClock);

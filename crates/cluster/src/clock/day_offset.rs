@@ -21,6 +21,8 @@ pub const STEP_HOLD: Duration = Duration::from_secs(600);
 #[derive(Clone, Copy)]
 pub struct WallClocks {
     pub median_ms: i64,
+    /// How much later the median may be, because responses were late.
+    pub unseen_ms: u64,
     /// The earliest and the latest median that the clocks of the missing voters could lead to.
     pub earliest_ms: i64,
     pub latest_ms: i64,
@@ -174,9 +176,11 @@ impl DayOffset {
         } else {
             clocks.latest_ms.max(offset_ms).abs_diff(offset_ms)
         };
+        // While a step is held, the offset does not follow the late responses.
+        let unseen_ms = self.step.map_or(clocks.unseen_ms, |_| 0);
         Some(DayReading {
             offset_ms,
-            margin_ms,
+            margin_ms: margin_ms.saturating_add(unseen_ms),
             held,
         })
     }

@@ -1,3 +1,4 @@
+mod late_responses;
 mod outages;
 
 use hikyaku_queue::{FormatLevel, HeldTime, STEP_MS_MAX};
@@ -49,6 +50,7 @@ fn follower(wall_clock_ms: u64, believed_time_ms: u64) -> FollowerClock {
         wall_clock_ms,
         believed_time_ms,
         noted: DatedTime::default(),
+        round_trip: Duration::ZERO,
     }
 }
 
@@ -58,6 +60,7 @@ fn restarted(wall_clock_ms: u64, time_ms: u64, day_ms: u64) -> FollowerClock {
         wall_clock_ms,
         believed_time_ms: 0,
         noted: DatedTime { time_ms, day_ms },
+        round_trip: Duration::ZERO,
     }
 }
 
@@ -482,28 +485,4 @@ fn the_clocks_of_former_members_do_not_count() {
     hands.set_ahead(HOUR_MS);
     clock.heard_follower(6, follower(YEAR_MS + 2 * HOUR_MS, 0));
     assert_eq!(clock.dated_time().day_ms, YEAR_MS + 2 * HOUR_MS);
-}
-
-#[test]
-fn late_responses_do_not_set_the_time_of_day_back() {
-    const START_MS: u64 = 50_000;
-    const PAUSE_MS: u64 = 23_000;
-    let (hands, clock) = clock_at(START_MS);
-    let hear_both = |wall_ms, believed_time_ms| {
-        for node in [2, 3] {
-            clock.heard_follower(node, follower(wall_ms, believed_time_ms));
-        }
-    };
-    hear_both(START_MS, 0);
-    clock.lead(applied(0));
-    assert_eq!(clock.day_offset_ms(), 0);
-
-    // All machines pause while responses are on their way.
-    hands.pass(PAUSE_MS);
-    hear_both(START_MS, START_MS);
-    assert_eq!(clock.day_offset_ms(), 0);
-
-    // A prompt response with the same wall clock shows that the clock was set back.
-    hear_both(START_MS, START_MS + PAUSE_MS);
-    assert_eq!(clock.day_offset_ms(), -PAUSE_MS.cast_signed());
 }

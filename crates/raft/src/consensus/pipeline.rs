@@ -64,6 +64,8 @@ struct UnderWay {
     prev: Option<LogId>,
     last: Option<LogId>,
     began: Instant,
+    /// The elapsed time of the group's clock before the request was sent.
+    sent_at: Duration,
     /// Whether it went over the control stream.
     control: bool,
     bytes: usize,
@@ -232,6 +234,7 @@ where
                 time_ms: response.noted_time_ms,
                 day_ms: response.noted_day_ms,
             },
+            round_trip: self.link.clock.elapsed().saturating_sub(sent.sent_at),
         });
         Ok(match response.result {
             Some(Verdict::Success(_)) => Ok(sent.last),
@@ -310,6 +313,7 @@ impl Link {
         control: bool,
     ) -> Sent {
         let began = Instant::now();
+        let sent_at = self.clock.elapsed();
         let bytes: usize = request.entries.iter().map(cost).sum();
         let prev = request.prev_log_id;
         let last = last_of(&request);
@@ -337,6 +341,7 @@ impl Link {
                 prev,
                 last,
                 began: Instant::now(),
+                sent_at,
                 control,
                 bytes,
                 waiting,

@@ -209,6 +209,9 @@ impl GroupClock for Still {
     fn noted_time(&self) -> DatedTime {
         DatedTime::default()
     }
+    fn elapsed(&self) -> Duration {
+        Duration::ZERO
+    }
     fn heard_follower(&self, _node: u64, _clock: FollowerClock) {}
 }
 

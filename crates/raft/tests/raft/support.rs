@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
+use std::time::Duration;
 
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
@@ -29,6 +30,9 @@ impl GroupClock for NoClock {
     }
     fn noted_time(&self) -> DatedTime {
         DatedTime::default()
+    }
+    fn elapsed(&self) -> Duration {
+        Duration::ZERO
     }
     fn heard_follower(&self, _node: u64, _clock: FollowerClock) {}
 }

@@ -1,0 +1,74 @@
+//! What a leader knows of the clocks of another replica.
+//!
+//! The other replica's wall clock advances while its response is on the way. A late response, as after a pause of all
+//! machines, therefore shows only a range: from the reported time to one round trip later.
+
+use std::time::Duration;
+
+use hikyaku_raft::{DatedTime, FollowerClock};
+
+use super::outage::offset_of;
+use super::{AGREED_US, DAY_TOLERANCE_MS, Point, millis};
+
+/// The clocks of another replica, and the elapsed time when they were read.
+#[derive(Clone, Copy)]
+pub(super) struct Other {
+    /// Kept as it is, not as the difference from our wall clock, which may jump.
+    wall_ms: u64,
+    /// How much more the wall clock may have shown. It is 0 once a response has been prompt.
+    unseen_ms: u64,
+    pub(super) estimate: Option<Point>,
+    pub(super) noted: DatedTime,
+    pub(super) at: Duration,
+}
+
+impl Other {
+    /// Reads a response that arrived at the elapsed time `at`.
+    pub(super) fn heard(clock: FollowerClock, at: Duration, previous: Option<&Self>) -> Self {
+        let round_trip_ms = millis(clock.round_trip);
+        let is_late = round_trip_ms > DAY_TOLERANCE_MS;
+        let earliest_ms = clock.wall_clock_ms;
+        let latest_ms = earliest_ms.saturating_add(if is_late { round_trip_ms } else { 0 });
+        // The previous reading stands within the range, so that a late response does not look like a clock that was set back.
+        let previous = previous.filter(|previous| {
+            earliest_ms.saturating_sub(previous.latest_wall_ms_at(at)) <= DAY_TOLERANCE_MS
+        });
+        let (wall_ms, latest_wall_ms) = previous.map_or((earliest_ms, latest_ms), |previous| {
+            (
+                previous.wall_ms_at(at).clamp(earliest_ms, latest_ms),
+                previous.latest_wall_ms_at(at).clamp(earliest_ms, latest_ms),
+            )
+        });
+        Self {
+            wall_ms,
+            unseen_ms: latest_wall_ms - wall_ms,
+            estimate: Point::heard(clock.believed_time_ms, at),
+            noted: clock.noted,
+            at,
+        }
+    }
+
+    /// An earlier release reports the note in its volume instead, which is older than its estimate.
+    pub(super) fn confirmed_offset_ms(&self) -> Option<i64> {
+        let age_us = self
+            .estimate?
+            .time_us
+            .abs_diff(self.noted.time_ms.saturating_mul(1_000));
+        (age_us <= AGREED_US).then(|| offset_of(self.noted))?
+    }
+
+    pub(super) fn wall_ms_at(&self, now: Duration) -> u64 {
+        self.wall_ms
+            .saturating_add(millis(now.saturating_sub(self.at)))
+    }
+
+    /// Whether the reading may be behind the wall clock, because all responses were late.
+    pub(super) fn may_be_behind(&self) -> bool {
+        self.unseen_ms > 0
+    }
+
+    /// The most that the wall clock can show.
+    pub(super) fn latest_wall_ms_at(&self, now: Duration) -> u64 {
+        self.wall_ms_at(now).saturating_add(self.unseen_ms)
+    }
+}
