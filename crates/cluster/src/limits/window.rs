@@ -111,6 +111,8 @@ impl Window {
         if gap <= 2 * REDUCTION_INTERVAL {
             let fraction = self.target_fraction(now) * TARGET_REDUCTION;
             self.reduction = Some((now, fraction.max(TARGET_FRACTION_MIN)));
+            // The next writes then meet almost no queue and correct the baseline, which outlasts the lowered target.
+            self.extra_slots = 0.0;
         }
     }
 

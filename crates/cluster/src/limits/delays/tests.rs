@@ -3,6 +3,7 @@ use futures_util::FutureExt;
 use super::*;
 use crate::limits::fair_queue::Turn;
 use crate::limits::scheduler::Work;
+use crate::limits::window::{Usage, Window};
 
 fn commit(partition: u32, latency_ms: u64) -> Commit {
     Commit {
@@ -157,4 +158,45 @@ async fn a_full_window_asks_for_the_delays_of_other_processes() {
     assert!(waiting.as_mut().now_or_never().is_none());
     delays.observe(commit(0, 10), Instant::now());
     assert!(has_asked());
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_baseline_from_the_middle_of_a_flood_is_corrected_for_good() {
+    const CLIENTS: u64 = 300;
+    const SMALLEST_WINDOW: u64 = 24;
+    /// The cluster commits two writes per millisecond.
+    const WRITES_PER_MS: u64 = 2;
+    /// From this latency on, another process reports a steady tenant as delayed.
+    const DELAYED_MS: u64 = 44;
+
+    let start = Instant::now();
+    let mut now = start;
+    let mut detector = Detector::new(|_| None, now);
+    let mut window = Window::new(now);
+    // The flood began before the window applied.
+    let mut slots = CLIENTS;
+    let mut highest_ms = 0;
+    while now < start + Duration::from_secs(60) {
+        let latency_ms = slots / WRITES_PER_MS;
+        for position in 0..slots {
+            // One write of each round is lucky.
+            let luck_ms = if position == 0 { latency_ms / 4 } else { 0 };
+            let mut write = detector.measure(commit(0, latency_ms - luck_ms), now);
+            write.unqueued_latency = write.unqueued_latency.mul_f64(window.target_fraction(now));
+            let is_full = slots < CLIENTS || now == start;
+            window.adapt(write, Usage { slots, is_full });
+        }
+        if latency_ms >= DELAYED_MS {
+            window.note_delay(now);
+        }
+        if now > start + Duration::from_secs(5) {
+            highest_ms = highest_ms.max(latency_ms);
+        }
+        now += Duration::from_millis(latency_ms);
+        slots = CLIENTS.min(SMALLEST_WINDOW + window.extra_slots());
+    }
+    assert!(
+        highest_ms <= 3 * SMALLEST_WINDOW / WRITES_PER_MS,
+        "{highest_ms} ms"
+    );
 }
