@@ -296,8 +296,8 @@ async fn a_node_reports_its_progress_as_soon_as_it_has_started() {
     until("it is given up", || back.node.damaged().contains_key(&1)).await;
 }
 
-/// The disks after a power cut that took what nodes 1 and 2 remember. Nodes 1 and 3 had the last ten of twenty entries,
-/// but node 3's disk is an image without them. The link between nodes 1 and 2 is down.
+/// The disks after a power cut that took what nodes 1 and 2 remember. Nodes 1 and 3 had the last of eleven entries,
+/// but node 3's disk is an image without it, and node 1 has not stored its commit. The link between nodes 1 and 2 is down.
 async fn disks_with_an_unnoticed_image(setup: &Setup) -> Vec<Arc<SimDisk>> {
     let disks = disks();
     let members = led_by_the_first(setup, &disks).await;
@@ -305,7 +305,7 @@ async fn disks_with_an_unnoticed_image(setup: &Setup) -> Vec<Arc<SimDisk>> {
     all_have(&members, 10).await;
     let image = Arc::new(disks[2].image());
     setup.wires.between(1, 2, LinkState::Drops);
-    add_some(&members[0], 10).await;
+    add_some(&members[0], 1).await;
     let mut survivors: Vec<_> = (1..)
         .zip(members)
         .zip(&disks)
@@ -333,7 +333,7 @@ async fn an_unnoticed_image_elects_no_leader_that_lacks_the_entries_of_a_running
     assert!(!members[1..].iter().any(leads));
 
     setup.set_links(1, LinkState::Up);
-    all_have(&members, 20).await;
+    all_have(&members, 11).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]
@@ -352,7 +352,7 @@ async fn an_unnoticed_image_waits_for_a_voter_whose_node_is_still_opening_it() {
 
     let group = open(&members[0].node, 1, 1).await.expect("opens");
     members[0].groups.push(group);
-    all_have(&members, 20).await;
+    all_have(&members, 11).await;
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

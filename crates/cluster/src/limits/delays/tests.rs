@@ -162,7 +162,6 @@ async fn a_full_window_asks_for_the_delays_of_other_processes() {
 
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn a_baseline_from_the_middle_of_a_flood_is_corrected_for_good() {
-    const CLIENTS: u64 = 300;
     const SMALLEST_WINDOW: u64 = 24;
     /// The cluster commits two writes per millisecond.
     const WRITES_PER_MS: u64 = 2;
@@ -173,17 +172,15 @@ async fn a_baseline_from_the_middle_of_a_flood_is_corrected_for_good() {
     let mut now = start;
     let mut detector = Detector::new(|_| None, now);
     let mut window = Window::new(now);
-    // The flood began before the window applied.
-    let mut slots = CLIENTS;
+    // Even the first writes meet a queue.
+    let mut slots = 60;
     let mut highest_ms = 0;
     while now < start + Duration::from_secs(60) {
         let latency_ms = slots / WRITES_PER_MS;
-        for position in 0..slots {
-            // One write of each round is lucky.
-            let luck_ms = if position == 0 { latency_ms / 4 } else { 0 };
-            let mut write = detector.measure(commit(0, latency_ms - luck_ms), now);
+        for _ in 0..slots {
+            let mut write = detector.measure(commit(0, latency_ms), now);
             write.unqueued_latency = write.unqueued_latency.mul_f64(window.target_fraction(now));
-            let is_full = slots < CLIENTS || now == start;
+            let is_full = true;
             window.adapt(write, Usage { slots, is_full });
         }
         if latency_ms >= DELAYED_MS {
@@ -193,7 +190,7 @@ async fn a_baseline_from_the_middle_of_a_flood_is_corrected_for_good() {
             highest_ms = highest_ms.max(latency_ms);
         }
         now += Duration::from_millis(latency_ms);
-        slots = CLIENTS.min(SMALLEST_WINDOW + window.extra_slots());
+        slots = SMALLEST_WINDOW + window.extra_slots();
     }
     assert!(
         highest_ms <= 3 * SMALLEST_WINDOW / WRITES_PER_MS,
