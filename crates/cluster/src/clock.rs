@@ -20,9 +20,11 @@
 mod day_offset;
 mod other;
 mod outage;
+mod point;
 
 pub use day_offset::{DAY_TOLERANCE_MS, DayReading, TimeDoubt};
 pub use outage::{LoggedTime, has_jumped};
+pub use point::millis;
 
 use std::cmp::min_by_key;
 use std::collections::BTreeMap;
@@ -38,6 +40,7 @@ use crate::ports::Clock;
 use day_offset::{DayOffset, WallClocks};
 use other::Other;
 use outage::{Outage, SHORT_OUTAGE_MS_MAX, offset_of};
+use point::{AGREED_US, Point, micros};
 
 /// How far a replica's estimate may be ahead of a log time that it hears, since clocks run at different
 /// rates, in microseconds.
@@ -49,9 +52,6 @@ const DRIFT_PERIOD_US: u64 = 1_000;
 /// For how long late messages of one leader set an estimate back only by that drift. A congested link delays them for seconds,
 /// often just before an election. If they stay late, this machine's clock may be the cause.
 const LATE_GRACE: Duration = Duration::from_secs(10);
-
-/// Estimates that differ by less agree: they were heard a little earlier or later. In microseconds.
-const AGREED_US: u64 = 2_000_000;
 
 /// How long a new leader after a stop of the whole cluster waits for the clocks of all voters.
 pub const HEAR_VOTERS_LIMIT: Duration = Duration::from_secs(1);
@@ -94,27 +94,6 @@ struct State {
     day_offset: DayOffset,
     /// The offset of this machine's own wall clock, for dates on a follower that has heard none.
     own_offset_ms: Option<i64>,
-}
-
-/// A log time, and the elapsed time at which it was true.
-#[derive(Clone, Copy)]
-struct Point {
-    time_us: u64,
-    at: Duration,
-}
-
-impl Point {
-    /// `None` for a time that no entry can carry, and for 0, which means that none is known.
-    fn heard(time_ms: u64, at: Duration) -> Option<Self> {
-        let time_us = time_ms.saturating_mul(1_000);
-        (1..=LATEST_LOG_TIME)
-            .contains(&time_ms)
-            .then_some(Self { time_us, at })
-    }
-
-    fn extended_to(self, now: Duration) -> u64 {
-        self.time_us + micros(now.saturating_sub(self.at))
-    }
 }
 
 impl LogClock {
@@ -483,15 +462,6 @@ fn lower_median(values: &mut [u64]) -> u64 {
     values[(values.len() - 1) / 2]
 }
 
-/// A duration in whole milliseconds, as messages carry it.
-pub fn millis(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
-fn micros(duration: Duration) -> u64 {
-    u64::try_from(duration.as_micros()).unwrap_or(u64::MAX)
-}
-
 impl GroupClock for LogClock {
     fn leader_time(&self) -> DatedTime {
         if !self.lock().leading {
@@ -538,11 +508,12 @@ impl GroupClock for LogClock {
     fn heard_follower(&self, node: u64, clock: FollowerClock) {
         let at = self.clock.elapsed();
         let mut state = self.lock();
+        let log_time = state.known.filter(|_| state.leading);
         let others = &mut state.others;
         // Readings outlast a pause of this machine until a request from after the pause has a response.
         let asked_at = at.saturating_sub(clock.round_trip);
         others.retain(|_, other| asked_at.saturating_sub(other.at) < READING_LIFETIME);
-        let other = Other::heard(clock, at, others.get(&node));
+        let other = Other::heard(clock, at, log_time, others.get(&node));
         others.insert(node, other);
     }
 }

@@ -1,14 +1,16 @@
 //! What a leader knows of the clocks of another replica.
 //!
 //! The other replica's wall clock advances while its response is on the way. A late response, as after a pause of all
-//! machines, therefore shows only a range: from the reported time to one round trip later.
+//! machines, therefore shows only a range: from the reported time to one round trip later. The age of the other replica's
+//! estimate of log time narrows that range.
 
 use std::time::Duration;
 
 use hikyaku_raft::{DatedTime, FollowerClock};
 
+use super::day_offset::DAY_TOLERANCE_MS;
 use super::outage::offset_of;
-use super::{AGREED_US, DAY_TOLERANCE_MS, Point, millis};
+use super::point::{AGREED_US, Point, millis};
 
 /// The clocks of another replica, and the elapsed time when they were read.
 #[derive(Clone, Copy)]
@@ -23,26 +25,39 @@ pub(super) struct Other {
 }
 
 impl Other {
-    /// Reads a response that arrived at the elapsed time `at`.
-    pub(super) fn heard(clock: FollowerClock, at: Duration, previous: Option<&Self>) -> Self {
-        let round_trip_ms = millis(clock.round_trip);
-        let is_late = round_trip_ms > DAY_TOLERANCE_MS;
+    /// Reads a response that arrived at the elapsed time `at`. `log_time` is known only to a replica that leads.
+    pub(super) fn heard(
+        clock: FollowerClock,
+        at: Duration,
+        log_time: Option<Point>,
+        previous: Option<&Self>,
+    ) -> Self {
+        let estimate = Point::heard(clock.believed_time_ms, at);
+        let age_ms = estimate.zip(log_time).map(|(estimate, log_time)| {
+            log_time.extended_to(at).saturating_sub(estimate.time_us) / 1_000
+        });
+        let delay_ms = millis(clock.round_trip).min(age_ms.unwrap_or(u64::MAX));
         let earliest_ms = clock.wall_clock_ms;
-        let latest_ms = earliest_ms.saturating_add(if is_late { round_trip_ms } else { 0 });
-        // The previous reading stands within the range, so that a late response does not look like a clock that was set back.
-        let previous = previous.filter(|previous| {
-            earliest_ms.saturating_sub(previous.latest_wall_ms_at(at)) <= DAY_TOLERANCE_MS
-        });
-        let (wall_ms, latest_wall_ms) = previous.map_or((earliest_ms, latest_ms), |previous| {
-            (
-                previous.wall_ms_at(at).clamp(earliest_ms, latest_ms),
-                previous.latest_wall_ms_at(at).clamp(earliest_ms, latest_ms),
-            )
-        });
+        let latest_ms = if delay_ms > DAY_TOLERANCE_MS {
+            earliest_ms.saturating_add(delay_ms)
+        } else {
+            earliest_ms
+        };
+        // The previous reading stands within the range, so that a late response does not look like a clock that was set
+        // back. A round trip alone is too wide a range for that: the request may have been late, and the reading fresh.
+        let wall_ms = previous
+            .filter(|_| age_ms.is_some())
+            .map_or(earliest_ms, |previous| previous.wall_ms_at(at))
+            .clamp(earliest_ms, latest_ms);
+        // The previous reading bounds this one, unless the clock has jumped ahead since.
+        let latest_wall_ms = previous
+            .map(|previous| previous.latest_wall_ms_at(at))
+            .filter(|bound_ms| earliest_ms.saturating_sub(*bound_ms) <= DAY_TOLERANCE_MS)
+            .map_or(latest_ms, |bound_ms| bound_ms.clamp(wall_ms, latest_ms));
         Self {
             wall_ms,
             unseen_ms: latest_wall_ms - wall_ms,
-            estimate: Point::heard(clock.believed_time_ms, at),
+            estimate,
             noted: clock.noted,
             at,
         }

@@ -5,10 +5,10 @@ use super::*;
 const START_MS: u64 = 50_000;
 const PAUSE_MS: u64 = 23_000;
 
-fn hear_both(clock: &LogClock, wall_ms: u64, round_trip_ms: u64) {
+fn hear_both(clock: &LogClock, reading: FollowerClock, round_trip_ms: u64) {
     let response = FollowerClock {
         round_trip: Duration::from_millis(round_trip_ms),
-        ..follower(wall_ms, 0)
+        ..reading
     };
     for node in [2, 3] {
         clock.heard_follower(node, response);
@@ -18,17 +18,17 @@ fn hear_both(clock: &LogClock, wall_ms: u64, round_trip_ms: u64) {
 #[test]
 fn late_responses_do_not_set_the_time_of_day_back() {
     let (hands, clock) = clock_at(START_MS);
-    hear_both(&clock, START_MS, 0);
+    hear_both(&clock, follower(START_MS, 0), 0);
     clock.lead(applied(0));
     assert_eq!(clock.day_offset_ms(), 0);
 
     hands.pass(PAUSE_MS);
-    hear_both(&clock, START_MS, PAUSE_MS);
+    hear_both(&clock, follower(START_MS, START_MS), PAUSE_MS);
     assert_eq!(clock.day_offset_ms(), 0);
     assert_eq!(clock.day_reading().margin_ms, 0);
 
     // A prompt response with the same wall clock shows that the clock was set back.
-    hear_both(&clock, START_MS, 0);
+    hear_both(&clock, follower(START_MS, START_MS + PAUSE_MS), 0);
     assert_eq!(clock.day_offset_ms(), -PAUSE_MS.cast_signed());
 }
 
@@ -48,15 +48,16 @@ fn a_long_delay_is_not_early_if_the_first_responses_of_a_term_are_late() {
             }
             hands.pass(pause_ms);
             // Several requests were in flight.
-            hear_both(&clock, START_MS, pause_ms);
-            hear_both(&clock, START_MS, pause_ms);
+            hear_both(&clock, follower(START_MS, START_MS), pause_ms);
+            hear_both(&clock, follower(START_MS, START_MS), pause_ms);
             if !leads_before_pause {
                 clock.lead(applied(START_MS));
             }
             let reading = clock.day_reading();
             assert_eq!(reading.offset_ms + reading.margin_ms.cast_signed(), 0);
 
-            hear_both(&clock, START_MS + pause_ms, 0);
+            let now_ms = START_MS + pause_ms;
+            hear_both(&clock, follower(now_ms, now_ms), 0);
             let reading = clock.day_reading();
             assert_eq!((reading.offset_ms, reading.margin_ms), (0, 0));
         }
@@ -66,11 +67,33 @@ fn a_long_delay_is_not_early_if_the_first_responses_of_a_term_are_late() {
 #[test]
 fn late_responses_after_a_long_pause_show_no_step() {
     let (hands, clock) = clock_at(START_MS);
-    hear_both(&clock, START_MS, 0);
+    hear_both(&clock, follower(START_MS, 0), 0);
     clock.lead(applied(0));
     assert_eq!(clock.doubt(), None);
 
     hands.pass(HOUR_MS);
-    hear_both(&clock, START_MS, HOUR_MS);
+    hear_both(&clock, follower(START_MS, START_MS), HOUR_MS);
     assert_eq!(clock.doubt(), None);
+}
+
+#[test]
+fn clocks_that_are_set_back_just_before_a_pause_are_read_correctly() {
+    for set_back_ms in [2 * STEP_MS_MAX, HOUR_MS] {
+        // The followers read their clocks before the pause, or after it.
+        for read_after_ms in [0, 3 * STEP_MS_MAX] {
+            let (hands, clock) = clock_at(YEAR_MS);
+            hear_both(&clock, follower(YEAR_MS, 0), 0);
+            clock.lead(applied(0));
+            assert_eq!(clock.doubt(), None);
+
+            let corrected_ms = YEAR_MS - set_back_ms;
+            hands.wall_ms.store(corrected_ms, Ordering::Relaxed);
+            hands.pass(3 * STEP_MS_MAX);
+            let reading = follower(corrected_ms + read_after_ms, YEAR_MS + read_after_ms);
+            hear_both(&clock, reading, 3 * STEP_MS_MAX);
+            assert!(clock.doubt().is_some());
+            clock.accept_wall_clocks();
+            assert_eq!(clock.dated_time().day_ms, hands.wall_ms());
+        }
+    }
 }
