@@ -304,11 +304,13 @@ impl Place {
                 self.booted_at = Some(now);
                 self.boot_ahead_ms = one_of(&mut self.rng, BOOT_AHEAD_MS);
                 self.jump_all_clocks(sim, self.boot_ahead_ms);
+                self.slept.set_wrong_boot_clocks(true);
                 // Its end is not known yet.
                 self.slept.set_apparent_outage(now + LONGEST_RUN);
             }
             Change::Ends(Fault::BootClocks) if self.boot_ahead_ms != 0 => {
                 self.jump_all_clocks(sim, -self.boot_ahead_ms);
+                self.slept.set_wrong_boot_clocks(false);
                 if !self.slept.needs_recovery_during_hold() {
                     self.slept.set_apparent_outage(now + READS_CLOCKS_WITHIN);
                 }

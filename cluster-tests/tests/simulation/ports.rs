@@ -92,6 +92,7 @@ pub struct Slept {
     counted_from: Arc<Mutex<Duration>>,
     needs_recovery_during_hold: Arc<Mutex<bool>>,
     may_have_interrupted_hold: Arc<AtomicBool>,
+    has_wrong_boot_clocks: Arc<AtomicBool>,
 }
 
 impl Slept {
@@ -141,6 +142,15 @@ impl Slept {
     /// Whether that has happened, with or without a recovery.
     pub fn may_have_interrupted_hold(&self) -> bool {
         self.may_have_interrupted_hold.load(Relaxed) || self.needs_recovery_during_hold()
+    }
+
+    /// Records whether the clocks still show the apparent outage.
+    pub fn set_wrong_boot_clocks(&self, are_wrong: bool) {
+        self.has_wrong_boot_clocks.store(are_wrong, Relaxed);
+    }
+
+    pub fn has_wrong_boot_clocks(&self) -> bool {
+        self.has_wrong_boot_clocks.load(Relaxed)
     }
 
     /// From when timers certainly run. It is zero without an apparent outage.

@@ -30,6 +30,9 @@ const POLL: Duration = Duration::from_millis(500);
 /// Clocks that show a longer outage begin a hold.
 const SHORT_OUTAGE_MS_MAX: u64 = 900_000;
 
+/// How far the cluster's idea of a real time can be from the simulation's, by clock skew and rounding.
+const REAL_TIME_ERROR: Duration = Duration::from_secs(1);
+
 /// A FIFO queue with a history.
 #[derive(Clone)]
 pub struct History {
@@ -38,6 +41,8 @@ pub struct History {
     originals: BTreeMap<usize, Received>,
     /// The numbers of the messages that may have been stored while the cluster held an outage.
     sent_during_hold: BTreeSet<usize>,
+    /// The latest real time at which each message was stored, by number.
+    stored_by: BTreeMap<usize, Duration>,
 }
 
 /// A FIFO topic with an archive.
@@ -53,6 +58,7 @@ impl History {
             url: client.create_queue("history.fifo", attributes).await,
             originals: BTreeMap::new(),
             sent_during_hold: BTreeSet::new(),
+            stored_by: BTreeMap::new(),
         }
     }
 
@@ -65,6 +71,10 @@ impl History {
             client.send_deduplicated(&self.url, batch).await;
             if began < client.slept.counted_from() {
                 self.sent_during_hold.extend(batch_numbers);
+            }
+            let now = turmoil::since_epoch().unwrap_or_default() + client.slept.total();
+            for number in batch_numbers {
+                self.stored_by.insert(*number, now + REAL_TIME_ERROR);
             }
             sleep(pause).await;
         }
@@ -88,10 +98,17 @@ impl History {
         originals
             .filter(|(_, original)| original.number("SentTimestamp") < time_ms)
             .map(|(number, _)| *number)
-            .filter(|number| {
-                self.sent_during_hold.contains(number) || self.is_from_held_partition(*number)
-            })
+            .filter(|number| self.is_from_hold(*number))
             .collect()
+    }
+
+    /// Whether a message is from a hold, and its real time may be after `time_ms`.
+    fn may_be_held_beyond(&self, number: usize, time_ms: u64) -> bool {
+        self.is_from_hold(number) && self.stored_by[&number] > Duration::from_millis(time_ms)
+    }
+
+    fn is_from_hold(&self, number: usize) -> bool {
+        self.sent_during_hold.contains(&number) || self.is_from_held_partition(number)
     }
 
     /// Whether a message is dated long before another message of its batch, or of an earlier batch.
@@ -153,9 +170,13 @@ impl History {
         }
         let originals = self.originals.iter();
         let originals = originals.filter(|(_, it)| period.contains(&it.number("SentTimestamp")));
-        let numbers: Vec<usize> = originals.map(|(number, _)| *number).collect();
-        // A replay finds the messages of a hold at their real time, which may lie in the period.
-        let optional = self.held_before(*period.start());
+        // A replay finds the messages of a hold at their real time, which may lie in the period or after it.
+        // While the hold lasts, a replay also finds the messages at their timestamps.
+        let may_have_ended = !client.slept.has_wrong_boot_clocks();
+        let (mut optional, numbers): (Vec<usize>, Vec<usize>) = originals
+            .map(|(number, _)| *number)
+            .partition(|number| may_have_ended && self.may_be_held_beyond(*number, *period.end()));
+        optional.extend(self.held_before(*period.start()));
         let sent_ms = self
             .originals
             .values()
@@ -169,7 +190,7 @@ impl History {
         );
         let destination = replay.destination.expect("the destination exists");
         let url = client.create_queue(&destination, json!({})).await;
-        let copies = consume_after(client, &url, &optional, &numbers).await;
+        let copies = consume_with_optional(client, &url, &optional, &numbers).await;
         assert_eq!(copies.len(), copied, "the copies in {url}");
         for (number, copy) in copies {
             let original = self.originals[&number].id.as_str();
@@ -274,11 +295,11 @@ pub async fn consume(
     url: &str,
     numbers: &[usize],
 ) -> BTreeMap<usize, Received> {
-    consume_after(client, url, &[], numbers).await
+    consume_with_optional(client, url, &[], numbers).await
 }
 
-/// Like [`consume`], but any of the `optional` messages may precede the others of its group.
-pub async fn consume_after(
+/// Like [`consume`], but any of the `optional` messages may arrive too, at its place in its group.
+pub async fn consume_with_optional(
     client: &mut Client,
     url: &str,
     optional: &[usize],
@@ -294,12 +315,13 @@ pub async fn consume_after(
                 assert_eq!(first.id, message.id, "{url} has message {number} twice");
                 continue;
             }
-            let mut group = numbers.iter().filter(|it| *it % GROUPS == number % GROUPS);
-            if optional.contains(&number) {
-                let is_late = group.any(|other| *other > number && consumed.contains_key(other));
-                assert!(!is_late, "{url} has message {number} after a later one");
-            } else {
-                let next = group.find(|it| !consumed.contains_key(it));
+            let is_in_group = |other: &&usize| *other % GROUPS == number % GROUPS;
+            let mut later = consumed.range(number..).map(|(other, _)| other);
+            let overtaker = later.find(is_in_group);
+            assert_eq!(overtaker, None, "before message {number} in {url}");
+            if !optional.contains(&number) {
+                let mut group = numbers.iter().filter(is_in_group);
+                let next = group.find(|other| !consumed.contains_key(other));
                 assert_eq!(Some(&number), next, "the next of its group in {url}");
             }
             consumed.insert(number, message.clone());

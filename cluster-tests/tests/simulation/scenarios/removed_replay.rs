@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::driver::Driver;
 use super::histories::lead_all;
-use crate::options::replays::{Archive, consume_after, remove_replay};
+use crate::options::replays::{Archive, consume_with_optional, remove_replay};
 use crate::runner::Outcome;
 use crate::site::Topology;
 
@@ -45,7 +45,7 @@ pub fn leader_fails_after_removal(seed: u64) -> Outcome {
         archive
             .append(&mut client, WITHHELD..ALL, Duration::ZERO)
             .await;
-        consume_after(
+        consume_with_optional(
             &mut client,
             &url,
             &Vec::from_iter(0..ARCHIVED),
