@@ -1,5 +1,9 @@
 //! Request streams against a peer that answers as each test needs it.
 
+mod still;
+
+pub use still::Still;
+
 use std::io;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
@@ -17,7 +21,7 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::clocks::{Clocks, WallClock};
+use super::clocks::Clocks;
 use super::identity::Identity;
 use super::net::{BoxedStream, Net};
 use super::peers::Peers;
@@ -30,7 +34,6 @@ use crate::consensus::pipeline::{GROUP_BYTES, Pipeline};
 use crate::consensus::types::{
     CommittedLeaderId, Entry, EntryData, LogId, Placement, TypeConfig, Vote,
 };
-use crate::machine::{DatedTime, FollowerClock, GroupClock};
 use crate::snapshot::send::Sender;
 use hikyaku_storage::{GroupId, Log, LogConfig, SimDisk, Work};
 
@@ -187,32 +190,6 @@ impl Net for Pipe {
     ) -> BoxFuture<'static, io::Result<BoxStream<'static, io::Result<BoxedStream>>>> {
         Box::pin(async { Err(io::Error::other("nobody listens here")) })
     }
-}
-
-/// Clocks that stand still.
-pub struct Still;
-
-impl WallClock for Still {
-    fn wall_clock_ms(&self) -> u64 {
-        5
-    }
-}
-
-impl GroupClock for Still {
-    fn leader_time(&self) -> DatedTime {
-        DatedTime::default()
-    }
-    fn heard_leader(&self, _term: u64, _time: DatedTime) {}
-    fn believed_time_ms(&self) -> u64 {
-        0
-    }
-    fn noted_time(&self) -> DatedTime {
-        DatedTime::default()
-    }
-    fn elapsed(&self) -> Duration {
-        Duration::ZERO
-    }
-    fn heard_follower(&self, _node: u64, _clock: FollowerClock) {}
 }
 
 /// Sessions of node 1 with node 2, which is the fake.
