@@ -18,7 +18,7 @@ apiVersion: batch/v1
 kind: Job
 # Jobs are immutable, so each change needs a new name.
 metadata:
-  name: "queues-restore-ca87683f"
+  name: "queues-restore-25d770fd"
   namespace: "letters"
   labels:
     app.kubernetes.io/component: restore
