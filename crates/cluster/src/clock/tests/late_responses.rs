@@ -47,9 +47,10 @@ fn a_long_delay_is_not_early_if_the_first_responses_of_a_term_are_late() {
                 clock.lead(applied(START_MS));
             }
             hands.pass(pause_ms);
-            // Several requests were in flight.
-            hear_both(&clock, follower(START_MS, START_MS), pause_ms);
-            hear_both(&clock, follower(START_MS, START_MS), pause_ms);
+            // Requests carry a log time only once their sender leads. Several were in flight.
+            let believed_time_ms = if leads_before_pause { START_MS } else { 0 };
+            hear_both(&clock, follower(START_MS, believed_time_ms), pause_ms);
+            hear_both(&clock, follower(START_MS, believed_time_ms), pause_ms);
             if !leads_before_pause {
                 clock.lead(applied(START_MS));
             }
