@@ -1,7 +1,6 @@
 //! Priorities: one client sends a batch, and receives it in parts.
 //!
-//! A message with a receive count of 1 has been visible since its send, with one exception. A receive that failed may have
-//! hidden messages for a while, and the server restores their receive counts when it undoes that receive.
+//! A receive without a response can hide any message. But one with a receive count of 1 has been visible since its send.
 
 use std::time::Duration;
 
@@ -9,9 +8,6 @@ use tokio::time::sleep;
 
 use super::context::{Context, PERIOD, Queue, body, entry, parse};
 use crate::report::Tally;
-
-/// The most messages that one receive takes.
-const RECEIVE_MAX: u32 = 3;
 
 pub async fn create(context: &Context<'_>) -> anyhow::Result<Queue> {
     context
@@ -40,8 +36,7 @@ pub async fn run(context: &Context<'_>, mut queue: Queue) -> Tally {
         let mut order = Order::default();
         loop {
             sleep(PERIOD).await;
-            let Ok(messages) = queue.receive(RECEIVE_MAX).await else {
-                order.note_failed_receive();
+            let Ok(messages) = queue.receive(3).await else {
                 continue;
             };
             if messages.is_empty() {
@@ -59,20 +54,11 @@ pub async fn run(context: &Context<'_>, mut queue: Queue) -> Tally {
     tally
 }
 
-/// The deliveries of an acknowledged batch.
+/// The lowest priority that was delivered of an acknowledged batch.
 #[derive(Default)]
-struct Order {
-    /// The lowest priority that was delivered.
-    lowest: Option<u64>,
-    /// How many messages may still arrive late, because failed receives may have hidden them.
-    hidden_max: u32,
-}
+struct Order(Option<u64>);
 
 impl Order {
-    fn note_failed_receive(&mut self) {
-        self.hidden_max += RECEIVE_MAX;
-    }
-
     /// Checks the priorities and receive counts of one response against the earlier ones.
     fn check(
         &mut self,
@@ -80,17 +66,12 @@ impl Order {
         response: impl IntoIterator<Item = (u64, u32)>,
         now: Duration,
     ) {
-        let earlier = self.lowest;
+        let earlier = self.0;
         for (priority, receive_count) in response {
-            self.lowest = Some(self.lowest.unwrap_or(priority).min(priority));
+            self.0 = Some(self.0.unwrap_or(priority).min(priority));
             if let (Some(lowest), 1) = (earlier, receive_count) {
                 tally.count_case();
-                if priority <= lowest {
-                    continue;
-                }
-                if self.hidden_max > 0 {
-                    self.hidden_max -= 1;
-                } else {
+                if priority > lowest {
                     tally.violate(format!("priority {priority} was first delivered at {now:.3?}, after priority {lowest} of the same batch"));
                 }
             }
@@ -110,17 +91,5 @@ mod tests {
             order.check(&mut tally, [last], Duration::ZERO);
             assert_eq!(tally.check.violations, violations, "{last:?}");
         }
-    }
-
-    #[test]
-    fn an_undone_receive_explains_only_as_many_late_messages_as_it_can_take() {
-        let mut order = Order::default();
-        let mut tally = Tally::new("priority", "");
-        order.note_failed_receive();
-        order.check(&mut tally, [(0, 1)], Duration::ZERO);
-        order.check(&mut tally, [(2, 1), (1, 1), (1, 1)], Duration::ZERO);
-        assert_eq!(tally.check.violations, 0);
-        order.check(&mut tally, [(1, 1)], Duration::ZERO);
-        assert_eq!(tally.check.violations, 1);
     }
 }
