@@ -114,6 +114,14 @@ impl Elections {
                 countdown(|| Some(longest + allowance()?)).await?;
                 end_lease(&core, vote).await?;
             }
+            if core.participation.campaigns()
+                && !core.participation.votes_for(core.log.state().last)
+            {
+                tracing::info!(
+                    group = core.id,
+                    "delaying the election for up to 15 s: another voter has reported a longer log"
+                );
+            }
             while !self.is_eligible(&core) {
                 countdown(|| allowance().and(Some(STEP))).await?;
                 end_lease(&core, vote).await?;

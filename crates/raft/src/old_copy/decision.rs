@@ -157,10 +157,13 @@ impl Evidence<'_> {
         let has_leader = self
             .others()
             .any(|it| it.leads_without || it.follows_leader);
-        // A learner may have become a voter since.
+        !has_leader && self.may_vote() && self.voters.iter().flatten().any(is_missing)
+    }
+
+    /// Whether any replica knows this one as a voter. A learner may have become a voter since its log ends.
+    pub fn may_vote(&self) -> bool {
         let mut sets = self.reported_voters.values().flatten().chain(self.voters);
-        let votes = sets.any(|set| set.contains(&self.replica));
-        !has_leader && votes && self.voters.iter().flatten().any(is_missing)
+        sets.any(|set| set.contains(&self.replica))
     }
 
     fn others(&self) -> impl Iterator<Item = OtherReplica> {

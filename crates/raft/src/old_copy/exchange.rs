@@ -10,7 +10,7 @@ use tonic::{Code, Request};
 
 use super::decision::{Answer, OtherReplica};
 use super::divergence;
-use super::progress::Progress;
+use super::progress::{Progress, is_query};
 use super::remembered::{Mark, RememberedReplicas};
 use super::voters::Voters;
 use crate::consensus::codec;
@@ -44,7 +44,7 @@ pub fn answer(
     let diverged = remembered.marked_groups(Mark::Diverged);
     for told in &request.replicas {
         let core = directory.group(told.group);
-        let is_query = Progress::from_wire(told) == Progress::default();
+        let is_query = is_query(told);
         let confirmed = core.as_ref().map(|core| confirmed_to(core, told.replica));
         let before = remembered.of(told.group, told.replica);
         let known = before.max(confirmed.unwrap_or_default());

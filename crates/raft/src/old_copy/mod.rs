@@ -76,6 +76,7 @@ use crate::group::directory::Directory;
 use crate::tick::until_tick;
 use crate::transport::clocks::Clocks;
 use crate::transport::peers::Peers;
+use candidates::{Candidates, LongestLog};
 use decision::{Answer, Decision, Evidence};
 use exchange::{Answered, answer_for, send, voters_in};
 use participation::CopyStatus;
@@ -135,6 +136,7 @@ struct Inquiry {
     called: BTreeSet<u64>,
     answers: BTreeMap<u64, Answer>,
     reported_voters: BTreeMap<u64, Vec<BTreeSet<u64>>>,
+    candidates: Candidates,
 }
 
 /// A request to one node, and what came of it.
@@ -226,8 +228,14 @@ impl Checker {
     ) {
         let mut nodes = self.peers.nodes();
         nodes.retain(|node| {
-            inquiries.values().any(|inquiry| {
-                inquiry.since.elapsed() >= WARN_AFTER && !inquiry.answers.contains_key(node)
+            inquiries.iter().any(|((group, _), inquiry)| {
+                let is_opening = || {
+                    let core = self.directory.group(*group);
+                    let here = core.and_then(|core| core.log.state().last);
+                    inquiry.candidates.longest_log(here) == LongestLog::Opening(*node)
+                };
+                inquiry.since.elapsed() >= WARN_AFTER
+                    && (!inquiry.answers.contains_key(node) || is_opening())
             })
         });
         if nodes != *logged && !nodes.is_empty() {
@@ -340,7 +348,7 @@ impl Checker {
                     let voters = voters_in(response, core.id);
                     inquiry.reported_voters.insert(call.node, voters);
                     if self.volume.had(asked) {
-                        candidates::restrict_votes(&core, response);
+                        inquiry.candidates.record(&core, call.node, response);
                     }
                     answer_for(&core, response)
                 }
@@ -400,6 +408,7 @@ impl Checker {
                 called: BTreeSet::new(),
                 answers: BTreeMap::new(),
                 reported_voters: BTreeMap::new(),
+                candidates: Candidates::default(),
             });
         }
         // Concurrently, so that their votes share a flush.
@@ -476,10 +485,14 @@ impl Checker {
         if !is_complete {
             return false;
         }
+        let longest_log = inquiry.candidates.longest_log(here.last);
         match evidence.decide() {
             Decision::Wait => false,
+            Decision::Current if matches!(longest_log, LongestLog::Opening(_)) => false,
             Decision::Current => {
-                if self.volume.had_entries(key(core)) && evidence.is_unverified() {
+                let is_unverified = evidence.is_unverified()
+                    || (longest_log == LongestLog::Unavailable && evidence.may_vote());
+                if self.volume.had_entries(key(core)) && is_unverified {
                     let spread = self.clocks.wall_clock_ms() % SKIPPED_TERMS_SPREAD;
                     if !skip_to_term(core, here, here.term + SKIPPED_TERMS_MIN + spread).await {
                         return false;

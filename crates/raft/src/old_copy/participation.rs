@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 /// How long a reported entry restricts votes: long enough for the reporter to be elected, even if a wrong clock lets
 /// it campaign only every 10 s. Bounded, since the reporter may have diverged or stopped.
-const REPORT_LIFETIME: Duration = Duration::from_secs(15);
+pub(super) const REPORT_LIFETIME: Duration = Duration::from_secs(15);
 
 /// Whether the log of a replica is an old copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -90,6 +90,11 @@ impl fmt::Display for Progress {
     }
 }
 
+/// Whether an item of a request asks about a replica, instead of reporting its progress.
+pub fn is_query(report: &wire::ReplicaProgress) -> bool {
+    Progress::from_wire(report) == Progress::default()
+}
+
 /// The term of a stored vote; 0 without one.
 pub fn term_of(vote: Option<&[u8]>) -> u64 {
     let vote = vote.and_then(|bytes| codec::decode_vote(bytes).ok());

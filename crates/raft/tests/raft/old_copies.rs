@@ -346,7 +346,7 @@ async fn an_unnoticed_image_waits_for_a_voter_whose_node_is_still_opening_it() {
         setup.start(2, &disks[1]).await,
         setup.start(3, &disks[2]).await,
     ];
-    tokio::time::sleep(Duration::from_secs(5)).await;
+    tokio::time::sleep(Duration::from_mins(2)).await;
     assert!(members[2].node.old_copies().is_empty(), "nobody remembers");
     assert!(!members[1..].iter().any(leads));
 
@@ -388,4 +388,40 @@ async fn an_unnoticed_image_gives_a_deposed_leader_no_majority() {
     let written = tokio::time::timeout(Duration::from_secs(5), write).await;
     assert!(restored.node.old_copies().is_empty(), "nobody remembers");
     assert!(!matches!(written, Ok(Ok(_))), "{written:?}");
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_voter_that_never_opens_its_longer_log_is_not_awaited_forever() {
+    for stops in [false, true] {
+        let setup = Setup::default();
+        let disks = disks_with_an_unnoticed_image(&setup).await;
+        setup.set_links(1, LinkState::Up);
+        let _opening = setup.start_empty(1, &disks[0]).await;
+        let others = [
+            setup.start(2, &disks[1]).await,
+            setup.start(3, &disks[2]).await,
+        ];
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        if stops {
+            setup.set_links(1, LinkState::Drops);
+        } else {
+            tokio::time::sleep(Duration::from_mins(5)).await;
+        }
+        tokio::time::sleep(LONG).await;
+        assert!(others.iter().any(leads), "node 1 stops: {stops}");
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_voter_that_is_still_opening_is_not_awaited_if_an_open_log_is_as_long() {
+    let setup = Setup::default();
+    let disks = disks_with_an_unnoticed_image(&setup).await;
+    setup.set_links(1, LinkState::Up);
+    let _opening = setup.start_empty(2, &disks[1]).await;
+    let others = [
+        setup.start(1, &disks[0]).await,
+        setup.start(3, &disks[2]).await,
+    ];
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert!(others.iter().any(leads));
 }
