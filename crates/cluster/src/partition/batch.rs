@@ -123,16 +123,26 @@ fn head_of<'a>(commands: impl Commands<'a>, time: EntryTime) -> Vec<u8> {
     }
 }
 
+/// What an entry has to fit into.
+#[derive(Clone, Copy)]
+pub struct BatchLimits {
+    /// About the most bytes of commands, and of bodies, that fit into a peer message.
+    pub batch_bytes: usize,
+    /// The largest entry that the log accepts. Bodies may take half of it.
+    pub entry_bytes: usize,
+}
+
 /// Takes the calls of the next entry off the front of `waiting`, up to a forced one; `None` if there are none.
-/// Calls whose caller has gone are dropped: a log entry for them would be wasted. Commands and bodies each take at most
-/// about `batch_bytes`, so that the entry fits into a peer message.
+/// Calls whose caller has gone are dropped: a log entry for them would be wasted.
 pub fn next_batch(
     waiting: &mut WaitingCalls,
     time: EntryTime,
-    batch_bytes: usize,
+    limits: BatchLimits,
 ) -> Option<Batch> {
-    let commands_max = COMMANDS_MAX.min(batch_bytes / COMMAND_BYTES);
-    let bytes_max = BODY_BYTES_MAX.min(batch_bytes);
+    let commands_max = COMMANDS_MAX.min(limits.batch_bytes / COMMAND_BYTES);
+    let bytes_max = BODY_BYTES_MAX
+        .min(limits.batch_bytes)
+        .min(limits.entry_bytes / 2);
     let mut calls = Vec::new();
     let (mut commands, mut bytes) = (0, 0);
     while let Some(next) = waiting.front().filter(|it| !it.forced) {
@@ -220,6 +230,11 @@ mod tests {
         sets_held: None,
     };
 
+    const UNLIMITED: BatchLimits = BatchLimits {
+        batch_bytes: usize::MAX,
+        entry_bytes: usize::MAX,
+    };
+
     type Waiting = oneshot::Receiver<Result<Answered, SubmitError>>;
 
     fn call(body_bytes: &[usize]) -> (Call, Waiting) {
@@ -257,8 +272,21 @@ mod tests {
     }
 
     fn calls_of(waiting: &mut WaitingCalls) -> usize {
-        let batch = next_batch(waiting, FIVE, usize::MAX);
+        let batch = next_batch(waiting, FIVE, UNLIMITED);
         batch.map_or(0, |batch| batch.calls.len())
+    }
+
+    #[test]
+    fn closes_an_entry_before_it_is_too_large_for_the_log() {
+        let (calls, _callers): (Vec<Call>, Vec<Waiting>) = (0..8).map(|_| call(&[2_048])).unzip();
+        let limits = BatchLimits {
+            entry_bytes: 16 << 10,
+            ..UNLIMITED
+        };
+        let batch = next_batch(&mut waiting_of(calls), FIVE, limits).expect("not empty");
+        let body_bytes: usize = batch.bodies.iter().map(Bytes::len).sum();
+        assert!(batch.calls.len() > 1);
+        assert!(batch.head.len() + body_bytes < limits.entry_bytes);
     }
 
     #[test]
@@ -296,7 +324,7 @@ mod tests {
         let ((large, _one), (small, _other)) = (call(&[BODY_BYTES_MAX, 9]), call(&[1]));
         let mut waiting = waiting_of([large, small]);
         assert_eq!(
-            next_batch(&mut waiting, FIVE, usize::MAX)
+            next_batch(&mut waiting, FIVE, UNLIMITED)
                 .expect("not empty")
                 .bodies
                 .len(),
@@ -313,7 +341,7 @@ mod tests {
         assert_eq!(calls_of(&mut waiting), 1);
         let (abandoned, gone) = call(&[1]);
         drop(gone);
-        let batch = next_batch(&mut waiting_of([abandoned]), FIVE, usize::MAX);
+        let batch = next_batch(&mut waiting_of([abandoned]), FIVE, UNLIMITED);
         assert!(batch.is_none());
     }
 
@@ -326,7 +354,7 @@ mod tests {
             sets_day: true,
             ..FIVE
         };
-        let batch = next_batch(&mut waiting, time, usize::MAX).expect("not empty");
+        let batch = next_batch(&mut waiting, time, UNLIMITED).expect("not empty");
         let (sent_at_ms, _) = unstamp(batch.bodies[0].clone()).expect("a stamp");
         let (now_ms, _) = decode_head(&batch.head).expect("a head");
         assert_eq!((sent_at_ms, now_ms), (75, 5));

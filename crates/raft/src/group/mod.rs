@@ -345,6 +345,11 @@ impl<M: Machine> Group<M> {
         self.core.log.watchdog()
     }
 
+    /// The size of the largest entry that the log accepts. A larger entry stops the Raft core.
+    pub fn max_entry_bytes(&self) -> usize {
+        usize::try_from(self.core.log.max_entry_bytes()).unwrap_or(usize::MAX)
+    }
+
     /// Follows changes of the leader.
     pub fn watch_leadership(&self) -> watch::Receiver<Leadership> {
         self.core.leadership.subscribe()

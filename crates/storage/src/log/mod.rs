@@ -248,6 +248,11 @@ impl GroupLog {
         self.log.watchdog()
     }
 
+    /// The size of the largest entry that [`GroupLog::append`] accepts.
+    pub fn max_entry_bytes(&self) -> u64 {
+        self.shared().config.max_entry_bytes
+    }
+
     fn engine(&self) -> &Engine {
         &self.log.engine
     }

@@ -9,7 +9,7 @@ use hikyaku_tasks::after_ready_tasks;
 use tokio::time::Instant;
 
 use super::{CALLS_AT_ONCE, LeaderTask};
-use crate::partition::batch::{BODY_BYTES_MAX, COMMANDS_MAX, next_batch};
+use crate::partition::batch::{BODY_BYTES_MAX, BatchLimits, COMMANDS_MAX, next_batch};
 use crate::partition::call::Call;
 use crate::partition::pacing::Backlog;
 use crate::partition::proposal::Proposal;
@@ -42,10 +42,13 @@ impl LeaderTask {
             }
             let is_unloaded = self.proposals.is_empty() && is_small(&self.waiting);
             let time = self.entry_time();
-            let batch_bytes = self.raft.peers().batch_bytes();
+            let limits = BatchLimits {
+                batch_bytes: self.raft.peers().batch_bytes(),
+                entry_bytes: self.group.max_entry_bytes(),
+            };
             let batch = match self.is_forced_next() {
                 true => self.forced_batch(time),
-                false => next_batch(&mut self.waiting, time, batch_bytes),
+                false => next_batch(&mut self.waiting, time, limits),
             };
             let Some(batch) = batch else {
                 continue;
