@@ -1,6 +1,8 @@
 //! Priorities: one client sends a batch, and receives it in parts.
 //!
-//! A receive without a response can hide any message. But one with a receive count of 1 has been visible since its send.
+//! A receive without a response can hide any message, and the server may later undo that receive, which restores the
+//! receive counts. So after a failed receive the client waits until no message is hidden. A message with a receive count
+//! of 1 has then been visible to every earlier receive.
 
 use std::time::Duration;
 
@@ -13,7 +15,7 @@ pub async fn create(context: &Context<'_>) -> anyhow::Result<Queue> {
     context
         .create_queue(
             "hikyaku-chaos-priorities",
-            &[("Hikyaku.Priorities", "true")],
+            &[("Hikyaku.Priorities", "true"), ("VisibilityTimeout", "5")],
         )
         .await
 }
@@ -37,6 +39,7 @@ pub async fn run(context: &Context<'_>, mut queue: Queue) -> Tally {
         loop {
             sleep(PERIOD).await;
             let Ok(messages) = queue.receive(3).await else {
+                wait_until_all_are_visible(&mut queue).await;
                 continue;
             };
             if messages.is_empty() {
@@ -52,6 +55,22 @@ pub async fn run(context: &Context<'_>, mut queue: Queue) -> Tally {
     };
     context.repeat(PERIOD, step).await;
     tally
+}
+
+/// The wait ends when failed receives are undone, or after the visibility timeout. The end of the run cancels it.
+async fn wait_until_all_are_visible(queue: &mut Queue) {
+    // Counts may not show a receive that is still being committed. They do once a later write is acknowledged.
+    let barrier = entry(&body("barrier", 0), "Hikyaku.Priority", 0);
+    while queue.send(vec![barrier.clone()]).await.is_err() {
+        sleep(PERIOD).await;
+    }
+    loop {
+        sleep(PERIOD).await;
+        let counts = queue.connection.counts(&queue.url).await;
+        if counts.is_ok_and(|counts| counts.in_flight == 0) {
+            return;
+        }
+    }
 }
 
 /// The lowest priority that was delivered of an acknowledged batch.
