@@ -237,9 +237,17 @@ impl Place {
         if let Change::Begins(fault) = change {
             self.recorded_faults.insert(fault);
         }
-        if let Change::Ends(Fault::Cut | Fault::Hold | Fault::OneWay | Fault::PartialConnectivity) =
-            change
-        {
+        let may_have_blocked_undo = match change {
+            Change::Ends(Fault::Cut | Fault::Hold | Fault::OneWay | Fault::PartialConnectivity) => {
+                true
+            }
+            // No other replica can commit for a leader whose disk is late.
+            Change::Ends(Fault::SlowDisk | Fault::HungDisk) => {
+                self.site.config.cluster.replication == 1
+            }
+            _ => false,
+        };
+        if may_have_blocked_undo {
             let at_us = now.as_micros() as u64;
             self.gone.push(Mark::NodeGone { at_us });
         }
