@@ -83,7 +83,8 @@ pub struct LogConfig {
     /// Preallocated spare segments that only receives and deletes may use when the disk is full;
     /// the last of them belongs to the compactor, which frees space with it.
     pub reserve_segments: usize,
-    /// `has_room` is false when the disk has fewer free bytes than this beside the reserve.
+    /// `has_room` is false when the disk has fewer free bytes than this beside the reserve, or fewer than twice the
+    /// largest checkpoint.
     pub min_free_bytes: u64,
     /// Milliseconds without work after which the writer leaves a closing mark.
     pub idle_mark_ms: u64,

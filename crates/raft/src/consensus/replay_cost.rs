@@ -59,14 +59,28 @@ pub fn groups_over<'a>(
     max_bytes: u64,
     groups: impl Iterator<Item = (u64, &'a ReplayCost)>,
 ) -> Vec<u64> {
-    let mut savings: Vec<(u64, u64)> = groups.map(|(id, cost)| (cost.saving(), id)).collect();
-    savings.sort_unstable();
-    let mut total: u64 = savings.iter().map(|(saving, _)| saving).sum();
+    largest_over(max_bytes, groups.map(|(id, cost)| (cost.saving(), id)))
+}
+
+/// The groups to checkpoint, so that the states of the others together can have grown by at most about `max_bytes`. A
+/// state grows by about the size of its commands at most.
+pub fn groups_grown_over<'a>(
+    max_bytes: u64,
+    groups: impl Iterator<Item = (u64, &'a ReplayCost)>,
+) -> Vec<u64> {
+    largest_over(max_bytes, groups.map(|(id, cost)| (cost.bytes(), id)))
+}
+
+/// `sizes` has the bytes and the id of each group.
+fn largest_over(max_bytes: u64, sizes: impl Iterator<Item = (u64, u64)>) -> Vec<u64> {
+    let mut sizes: Vec<(u64, u64)> = sizes.collect();
+    sizes.sort_unstable();
+    let mut total: u64 = sizes.iter().map(|(bytes, _)| bytes).sum();
     let mut over = Vec::new();
     while total > max_bytes
-        && let Some((saving, id)) = savings.pop()
+        && let Some((bytes, id)) = sizes.pop()
     {
-        total -= saving;
+        total -= bytes;
         over.push(id);
     }
     over

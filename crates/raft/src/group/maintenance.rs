@@ -1,8 +1,8 @@
 //! Checkpoints and purges, decided per node rather than per group.
 //!
 //! A group is checkpointed when a restart would replay much of it (`consensus::replay_cost`), or when the shared
-//! log asks for it because the group pins old segments. It is purged up to its *oldest* kept
-//! checkpoint, from which it can still restart.
+//! log asks for it because the group pins old segments, or before its state can outgrow the free space.
+//! It is purged up to its *oldest* kept checkpoint, from which it can still restart.
 //!
 //! Two checkpoints are kept (one while the disk is full), and the entries between them. A group that is idle
 //! gets no newer one, which would replace the first. If it holds too much, its leader writes an empty entry, to
@@ -22,7 +22,7 @@ use tokio::time::Instant;
 
 use crate::config::RaftConfig;
 use crate::consensus::network::PAUSED_SNAPSHOT_INTERVAL;
-use crate::consensus::replay_cost::groups_over;
+use crate::consensus::replay_cost::{groups_grown_over, groups_over};
 use crate::group::GroupCore;
 use crate::group::directory::Directory;
 use crate::snapshot::send::Sender;
@@ -38,11 +38,16 @@ const ASK_AGAIN: Duration = Duration::from_secs(1);
 /// slow follower can keep the log over its budget, and a large group would do little but encode.
 const CHECKPOINT_PAUSE_FACTOR: u32 = 4;
 
+/// The states may grow by at most this part of the free space between checkpoints. The reserve of the disk follows the
+/// size of the last checkpoints, and has to hold the next one.
+const GROWTH_DIVISOR: u64 = 4;
+
 /// Runs until it is aborted.
 pub async fn run(directory: Directory, log: Log, snapshots: Sender, settings: RaftConfig) {
     let mut relieve_at = Instant::now() + PAUSED_SNAPSHOT_INTERVAL;
     let mut paused_until = BTreeMap::new();
     let mut relieve_for_install_at = Instant::now();
+    let space = log.watch_space();
     loop {
         tokio::time::sleep(until_tick(settings.maintenance_interval())).await;
         let wanted = log.wanted_checkpoints().borrow().clone();
@@ -64,7 +69,15 @@ pub async fn run(directory: Directory, log: Log, snapshots: Sender, settings: Ra
         let costs = groups
             .iter()
             .map(|core| (core.id, core.machine.replay_cost()));
-        let slow_to_replay = groups_over(settings.replay_bytes_max, costs);
+        let slow_to_replay = groups_over(settings.replay_bytes_max, costs.clone());
+        let space = *space.borrow();
+        let is_measured = space.free_bytes > 0;
+        // A log that is short of space already asks for checkpoints.
+        let grown = if !is_measured || space.refuses_sends() {
+            Vec::new()
+        } else {
+            groups_grown_over(space.free_bytes / GROWTH_DIVISOR, costs)
+        };
         for core in groups {
             let pins_segments = wanted.iter().any(|group| group.0 == core.id);
             let is_short = core.space.has_paused() || !log.has_room();
@@ -79,7 +92,7 @@ pub async fn run(directory: Directory, log: Log, snapshots: Sender, settings: Ra
                 || (relieves && is_failing)
                 || slow_to_replay.contains(&core.id)
                 || entries_behind(&core) >= settings.checkpoint_every_entries;
-            if is_due && !paused_until.contains_key(&core.id) {
+            if grown.contains(&core.id) || (is_due && !paused_until.contains_key(&core.id)) {
                 let began = Instant::now();
                 checkpoint(&core).await;
                 let pause = CHECKPOINT_LIMIT.min(began.elapsed() * CHECKPOINT_PAUSE_FACTOR);

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use hikyaku_raft::Group;
-use hikyaku_storage::LogConfig;
+use hikyaku_storage::{GroupId, LogConfig};
 
-use crate::support::{Member, Setup, Sum, add_with, disks, leader_of, until};
+use crate::support::{Member, Setup, Sum, add, add_with, disks, leader_of, until};
 
 const BODY_BYTES: usize = 4_096;
 
@@ -83,4 +83,28 @@ async fn a_few_large_entries_are_checkpointed_so_that_a_restart_replays_little()
         tokio::time::sleep(Duration::from_secs(2)).await;
         assert_eq!(checkpoints(), [expected; 3]);
     }
+}
+
+/// The reserve of the disk follows the last checkpoint, so the state must not outgrow that checkpoint unnoticed.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_checkpoint_is_written_before_the_state_can_outgrow_the_free_space() {
+    const FREE_BYTES: u64 = 300 << 10;
+    let setup = Setup::checkpointing_every(1_000_000);
+    let disks = disks();
+    let members = setup.found(&disks).await;
+    let leader = leader_of(&members, 0).await;
+    let member = &members[leader];
+    let checkpoints = || member.log.group(GroupId(1)).checkpoint_ids();
+    for _ in 0..800 {
+        add(&member.groups[0], 1).await.expect("applied");
+    }
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert_eq!(checkpoints(), []);
+
+    let disk = &disks[leader];
+    disk.set_capacity(Some(disk.used_bytes() + FREE_BYTES));
+    tokio::time::sleep(Duration::from_secs(5)).await;
+    assert!(member.log.has_room());
+    assert_eq!(*member.log.wanted_checkpoints().borrow(), []);
+    assert_eq!(checkpoints().len(), 1);
 }

@@ -189,8 +189,8 @@ keys! {
         "Rate limit for the background scrub that detects corruption, in bytes per second. 0 disables scrubbing";
     storage.scrub_pause_ms => "Pause between the end of one scrub pass and the start of the next, in ms";
     storage.min_free_bytes =>
-        "Free disk space required to accept sends, in addition to one log segment, in bytes. The default is capped at \
-         one eighth of the volume";
+        "Free disk space required to accept sends, in addition to one log segment, in bytes. Twice the largest checkpoint \
+         applies if that is more. The default is capped at one eighth of the volume";
     log.format => "Log format: json or text";
     log.level =>
         "Log level: off, error, warn, info, debug or trace. Per-module levels can follow, as in info,MODULE=debug";

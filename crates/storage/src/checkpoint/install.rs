@@ -136,7 +136,7 @@ impl Install {
             Some(cold) => cold,
             None => {
                 // A small snapshot may use the reserve: it can bring the deletions that free a full disk.
-                if self.has_sealed_segment && self.engine.shared.has_only_reserve() {
+                if self.has_sealed_segment && self.engine.shared.has_only_reserve(self.group) {
                     return Err(no_space());
                 }
                 let tag = self.mint()?;

@@ -12,6 +12,9 @@ use std::sync::TryLockError;
 /// How many obsolete files may accumulate while checkpoints are written without a break.
 const OBSOLETE_MAX: usize = 4;
 
+/// About the encoded size of one run of live bodies.
+const LIVE_RUN_BYTES: usize = 8;
+
 impl Shared {
     /// Writes the file of a snapshot's checkpoint, which has no effect until it is passed to `write_checkpoint`.
     pub(crate) fn stage_checkpoint(
@@ -72,6 +75,7 @@ impl Shared {
             Some(staged) => staged.publish(self.disk(), group, checkpoint.id),
             None => checkpoint::write(self.disk(), group, checkpoint),
         };
+        self.note_checkpoint_size(group, checkpoint);
         written.map_err(|error| self.stop_if_broken(error))?;
         tracing::trace!(target: "crash_point", "checkpoint_durable");
         self.counters.checkpoints.add(1);
@@ -81,6 +85,14 @@ impl Shared {
         drop(one_at_a_time);
         self.reclaim_signal.raise();
         Ok(())
+    }
+
+    /// Lets the reserve of the disk follow the size of a group's checkpoints.
+    fn note_checkpoint_size(&self, group: GroupId, checkpoint: &Checkpoint) {
+        let bytes = checkpoint.state.len() + checkpoint.live.len() * LIVE_RUN_BYTES;
+        if let Some(known) = self.state().groups.get_mut(&group) {
+            known.checkpoint_bytes = bytes as u64;
+        }
     }
 
     fn keep(
@@ -132,7 +144,10 @@ impl Shared {
                 return Err(CheckpointError::Damaged { group, what });
             };
             match checkpoint::read(self.disk(), group, newest)? {
-                Some(checkpoint) => return Ok(Some(checkpoint)),
+                Some(checkpoint) => {
+                    self.note_checkpoint_size(group, &checkpoint);
+                    return Ok(Some(checkpoint));
+                }
                 None => self.drop_damaged(group, newest),
             }
         }

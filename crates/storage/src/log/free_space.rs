@@ -2,6 +2,7 @@
 
 use crate::disk::space::{DiskSpace, Needs, SpaceLevel};
 use crate::log::shared::Shared;
+use crate::types::GroupId;
 use std::sync::atomic::Ordering;
 
 /// Segments of entries that are kept where there are no followers: with fewer, each one that is full would ask for
@@ -20,9 +21,11 @@ impl Shared {
         !self.has_room() || self.disk().free_bytes().is_ok_and(is_short)
     }
 
-    /// Whether all free space belongs to the reserve for receives, deletes and checkpoints.
-    pub(crate) fn has_only_reserve(&self) -> bool {
-        let is_reserved = |free_bytes| free_bytes < self.needs().reserve_bytes();
+    /// Whether all free space belongs to the reserve for receives, deletes and checkpoints. The group `installing`
+    /// needs no room for a checkpoint, because its snapshot replaces that state.
+    pub(crate) fn has_only_reserve(&self, installing: GroupId) -> bool {
+        let needs = self.needs_without(Some(installing));
+        let is_reserved = |free_bytes| free_bytes < needs.reserve_bytes();
         self.disk().free_bytes().is_ok_and(is_reserved)
     }
 
@@ -66,11 +69,20 @@ impl Shared {
     }
 
     fn needs(&self) -> Needs {
+        self.needs_without(None)
+    }
+
+    fn needs_without(&self, excluded: Option<GroupId>) -> Needs {
         let state = self.state();
+        let groups = state.groups.iter().filter(|(id, _)| Some(**id) != excluded);
+        let checkpoints = groups.map(|(_, group)| group.checkpoint_bytes);
+        // Only a new checkpoint frees the bodies of deleted messages. Half of the free space is the reserve, which has to
+        // hold that checkpoint.
+        let for_checkpoint = 2 * checkpoints.max().unwrap_or(0);
         Needs {
             reclaimable_bytes: state.log_bytes() - state.active.bytes,
             segment_bytes: self.files.usual_bytes(),
-            min_free_bytes: self.config.min_free_bytes,
+            min_free_bytes: self.config.min_free_bytes.max(for_checkpoint),
         }
     }
 

@@ -59,6 +59,8 @@ pub(crate) struct Group {
     pub(crate) durable_purged: Option<LogId>,
     /// Valid kept checkpoints, oldest first.
     pub(crate) kept: Vec<LogId>,
+    /// About the size of the checkpoint that was last loaded or written, or that did not fit on the disk.
+    pub(crate) checkpoint_bytes: u64,
     /// Checkpoints that are not whole; their files stay until a new one is written.
     pub(crate) damaged: Vec<LogId>,
     /// Checkpoints held for snapshots, with the number of pins.

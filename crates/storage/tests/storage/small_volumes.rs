@@ -1,7 +1,7 @@
 //! Volumes that hold only a few segments. A KiB here stands for a MiB of the defaults.
 
 use crate::common::{GROUP, Sim, checkpoint, entry, id};
-use hikyaku_storage::{LogConfig, SimDisk};
+use hikyaku_storage::{Checkpoint, LogConfig, SimDisk};
 
 fn scaled_defaults() -> LogConfig {
     LogConfig {
@@ -55,4 +55,39 @@ fn capped_segments_leave_most_of_a_volume_to_messages() {
     };
     let entries = fill(&volume(700, config), 0);
     assert!(entries * 4 > 350, "{entries}");
+}
+
+/// Only a new checkpoint frees the bodies of deleted messages, so a disk without room for one would stay full.
+#[test]
+fn a_full_volume_has_room_for_a_checkpoint_that_is_larger_than_the_minimum() {
+    let config = LogConfig {
+        min_free_bytes: 64 << 10,
+        ..scaled_defaults()
+    };
+    let sim = volume(2_500, config);
+    // The state takes 1 KiB for each message.
+    let write_checkpoint = |index: u64| {
+        let checkpoint = Checkpoint {
+            state: vec![0; (index as usize) << 10].into(),
+            ..checkpoint(id(1, index), &[])
+        };
+        let written = sim.group().write_checkpoint(checkpoint);
+        sim.log.reclaim();
+        written
+    };
+    let mut next = 0;
+    // A full disk drops the older checkpoint, and may then accept sends again.
+    for _ in 0..5 {
+        while sim.log.has_room() {
+            assert!(sim.append(GROUP, vec![entry(1, next, &[3_800])]));
+            sim.log.reclaim();
+            if next % 10 == 0 {
+                write_checkpoint(next).ok();
+            }
+            next += 1;
+        }
+        sim.log.reclaim();
+    }
+    assert!(next > 256, "only {next} messages fit");
+    write_checkpoint(next - 1).unwrap();
 }
