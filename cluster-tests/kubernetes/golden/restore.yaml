@@ -18,7 +18,7 @@ apiVersion: batch/v1
 kind: Job
 # Jobs are immutable, so each change needs a new name.
 metadata:
-  name: "queues-restore-25d770fd"
+  name: "queues-restore-28ad1c80"
   namespace: "letters"
   labels:
     app.kubernetes.io/component: restore
