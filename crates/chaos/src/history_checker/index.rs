@@ -341,6 +341,8 @@ impl<'h> Index<'h> {
     /// Puts everything in order.
     fn settle(&mut self) {
         self.messages_of = vec![Vec::new(); self.sends_of.len()];
+        let move_tasks = self.queues.iter().map(|queue| queue.moves.begin());
+        let first_move = move_tasks.min().unwrap_or(u64::MAX);
         for place in 0..self.messages.len() {
             let seen = self.messages[place].seen.iter();
             let seen = seen.map(|seen| self.contents[&seen.delivery.content]);
@@ -349,8 +351,9 @@ impl<'h> Index<'h> {
             contents.dedup();
             // A send without an answer may have made the message before the one that was answered.
             let sends = contents.iter().flat_map(|content| &self.sends_of[*content]);
-            let uncertain = sends.map(|send| &self.sends[*send]);
-            let uncertain = uncertain.filter(|send| send.entry.outcome.is_info());
+            let sends = sends.map(|send| &self.sends[*send]);
+            let first_send = sends.clone().map(|send| send.span.invoked).min();
+            let uncertain = sends.filter(|send| send.entry.outcome.is_info());
             let born = uncertain.map(|send| send.span.invoked).min();
             for content in contents {
                 self.messages_of[content].push(place);
@@ -359,6 +362,11 @@ impl<'h> Index<'h> {
             message.born = message.born.min(born.unwrap_or(u64::MAX));
             if message.born == u64::MAX {
                 message.born = 0;
+            }
+            // A move task gives a message an id that no send has acknowledged.
+            if message.acknowledged.is_none() {
+                let first_copy = first_move.max(first_send.unwrap_or(0));
+                message.born = message.born.min(first_copy);
             }
             message.settle();
         }

@@ -162,3 +162,37 @@ fn a_message_is_lost_after_its_dead_letter_queue_was_deleted() {
         s.drain(&[]);
     });
 }
+
+/// The message with the new id is as old as the task, although a later send without a response has the same content.
+#[test]
+fn a_message_that_moved_back_is_numbered_before_its_task() {
+    fn with_a_fifo_move() -> Scenario {
+        let mut scenario = Scenario::on("dead.fifo", &[("FifoQueue", "true")]);
+        scenario.queue = "scenario.fifo".into();
+        let policy =
+            r#"{"deadLetterTargetArn":"arn:aws:sqs:r:111111111111:dead.fifo","maxReceiveCount":1}"#;
+        scenario.create_queue(&[("FifoQueue", "true"), ("RedrivePolicy", policy)]);
+        scenario.send("a");
+        scenario.receive(&["a"]);
+        scenario.pass(31);
+        scenario.send("before");
+        scenario.queue = "dead.fifo".into();
+        scenario.start_moves();
+        scenario.queue = "scenario.fifo".into();
+        scenario.send("after");
+        scenario.send_unanswered("a");
+        scenario
+    }
+    breaks(Rule::Sequence, with_a_fifo_move, |scenario, wrong| {
+        let before = scenario.delivery("before");
+        let mut back = scenario.delivery_again("a", 1);
+        let after = scenario.delivery("after");
+        if wrong {
+            back.sequence = before.sequence.map(|sequence| sequence - 1);
+            scenario.receive_these(vec![back, before, after]);
+        } else {
+            back.sequence = before.sequence.map(|sequence| sequence + 1);
+            scenario.receive_these(vec![before, back, after]);
+        }
+    });
+}
