@@ -1,6 +1,7 @@
 //! A history turned around: by queue, by message and by content.
 
 use std::collections::{BTreeSet, HashMap, HashSet};
+use std::iter::successors;
 
 use serde_json::Value;
 
@@ -338,11 +339,21 @@ impl<'h> Index<'h> {
         }
     }
 
+    /// When a move task can first have taken a message that was sent to this queue: from the queue itself, or from one of
+    /// the dead-letter queues behind it.
+    fn first_move(&self, source: usize) -> u64 {
+        let dead_letter_queue = |queue: &usize| Some(self.queues[*queue].redrive.as_ref()?.target);
+        // Redrive policies can form a cycle.
+        let chain = successors(Some(source), dead_letter_queue).take(self.queues.len());
+        let beginnings = chain.map(|queue| self.queues[queue].moves.begin());
+        beginnings.min().unwrap_or(u64::MAX)
+    }
+
     /// Puts everything in order.
     fn settle(&mut self) {
         self.messages_of = vec![Vec::new(); self.sends_of.len()];
-        let move_tasks = self.queues.iter().map(|queue| queue.moves.begin());
-        let first_move = move_tasks.min().unwrap_or(u64::MAX);
+        let queues = 0..self.queues.len();
+        let first_moves: Vec<u64> = queues.map(|queue| self.first_move(queue)).collect();
         for place in 0..self.messages.len() {
             let seen = self.messages[place].seen.iter();
             let seen = seen.map(|seen| self.contents[&seen.delivery.content]);
@@ -365,7 +376,7 @@ impl<'h> Index<'h> {
             }
             // A move task gives a message an id that no send has acknowledged.
             if message.acknowledged.is_none() {
-                let first_copy = first_move.max(first_send.unwrap_or(0));
+                let first_copy = first_moves[message.queue].max(first_send.unwrap_or(0));
                 message.born = message.born.min(first_copy);
             }
             message.settle();

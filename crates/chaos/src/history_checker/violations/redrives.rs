@@ -163,7 +163,8 @@ fn a_message_is_lost_after_its_dead_letter_queue_was_deleted() {
     });
 }
 
-/// The message with the new id is as old as the task, although a later send without a response has the same content.
+/// The message with the new id is as old as its task, although a later send without a response has the same content.
+/// An earlier task of an unrelated queue does not make the message older.
 #[test]
 fn a_message_that_moved_back_is_numbered_before_its_task() {
     fn with_a_fifo_move() -> Scenario {
@@ -175,6 +176,10 @@ fn a_message_that_moved_back_is_numbered_before_its_task() {
         scenario.send("a");
         scenario.receive(&["a"]);
         scenario.pass(31);
+        scenario.queue = "unrelated".into();
+        scenario.create_queue(&[]);
+        scenario.start_moves();
+        scenario.queue = "scenario.fifo".into();
         scenario.send("before");
         scenario.queue = "dead.fifo".into();
         scenario.start_moves();
