@@ -14,6 +14,7 @@
 //! new checkpoints too, because a later snapshot may be small enough for its receiver.
 
 use std::collections::BTreeMap;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use hikyaku_storage::Log;
@@ -135,12 +136,19 @@ fn entries_behind(core: &GroupCore) -> u64 {
     applied.saturating_sub(covered)
 }
 
-/// Writes a checkpoint of what is applied now, unless the newest one covers it.
+/// Gives up if the checkpoint does not fit on the disk, because the checkpoint of another group may free space.
 async fn checkpoint(core: &GroupCore) {
-    checkpoint_unless(core, || false).await;
+    let lacks_space = core.machine.lacks_space();
+    lacks_space.store(false, Ordering::Relaxed);
+    let has_failed = || lacks_space.load(Ordering::Relaxed);
+    checkpoint_unless(core, has_failed).await;
+    if has_failed() {
+        // Each attempt takes all free space for a moment.
+        tokio::time::sleep(ASK_AGAIN).await;
+    }
 }
 
-/// The same, but gives up once `gives_up`.
+/// Writes a checkpoint of what is applied now, unless the newest one covers it. Gives up once `gives_up`.
 pub async fn checkpoint_unless(core: &GroupCore, gives_up: impl Fn() -> bool) {
     let applied = core.machine.applied().borrow().index;
     let newest = || core.log.checkpoint_ids().last().map_or(0, |id| id.index);

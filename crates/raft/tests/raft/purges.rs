@@ -108,3 +108,33 @@ async fn a_checkpoint_is_written_before_the_state_can_outgrow_the_free_space() {
     assert_eq!(*member.log.wanted_checkpoints().borrow(), []);
     assert_eq!(checkpoints().len(), 1);
 }
+
+/// The second group's checkpoint may be the one that frees the disk.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn a_checkpoint_that_does_not_fit_does_not_delay_those_of_other_groups() {
+    let setup = Setup {
+        groups: 2,
+        ..Setup::checkpointing_every(2_000)
+    };
+    let disks = disks();
+    let members = setup.found(&disks).await;
+    let large = &members[leader_of(&members, 0).await].groups[0];
+    let small = &members[leader_of(&members, 1).await].groups[1];
+    // Only odd numbers enlarge the state.
+    for _ in 0..1_990 {
+        add(large, 1).await.expect("applied");
+        add(small, 2).await.expect("applied");
+    }
+    tokio::time::sleep(Duration::from_secs(1)).await;
+    let checkpoints = |group| members[0].log.group(GroupId(group)).checkpoint_ids();
+    let before = [checkpoints(1), checkpoints(2)];
+
+    disks[0].set_capacity(Some(disks[0].used_bytes() + (8 << 10)));
+    for _ in 0..20 {
+        add(large, 1).await.expect("applied");
+        add(small, 2).await.expect("applied");
+    }
+    tokio::time::sleep(Duration::from_secs(10)).await;
+    assert_eq!(checkpoints(1), before[0]);
+    assert_ne!(checkpoints(2), before[1]);
+}
