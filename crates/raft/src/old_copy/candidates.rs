@@ -106,7 +106,7 @@ fn may_be_committed(core: &GroupCore, entry: LogId) -> bool {
 }
 
 /// The ends of the logs of the local replicas that can become leaders, in the groups that a request queries. A replica
-/// that the node has yet to open counts too, because a node responds to queries from the moment it starts.
+/// that the node has yet to open counts too, because a node responds to queries as soon as its log is open.
 pub fn local_candidates(
     directory: &Directory,
     remembered: &RememberedReplicas,

@@ -110,6 +110,7 @@ impl Storage {
         if let Some(address) = cluster.peer_listen {
             let listening = raft.serve(address.to_string(), founding.clone()).await;
             listening.map_err(|source| RunError::ListenForPeers { address, source })?;
+            tracing::info!(%address, "listening for peers");
         }
         Ok(Self {
             disk,
