@@ -769,6 +769,9 @@ pub struct TenantBytes {
     /// of schedules and scheduled rules
     #[prost(uint64, tag = "74")]
     pub definitions: u64,
+    /// 0 from releases before 0.34.4
+    #[prost(uint64, tag = "75")]
+    pub message_count: u64,
 }
 /// What active tenants did on a node since its last report of each; sent to the metadata leader.
 #[derive(Clone, PartialEq, ::prost::Message)]

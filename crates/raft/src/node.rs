@@ -429,6 +429,11 @@ impl RaftNode {
         self.log.has_room()
     }
 
+    /// See [`Log::min_free_bytes`].
+    pub fn min_free_bytes(&self) -> u64 {
+        self.log.min_free_bytes()
+    }
+
     /// Whether so many entries wait in memory for the disk that new message bodies should wait.
     pub fn is_backlogged(&self) -> bool {
         self.log.is_backlogged()

@@ -161,7 +161,7 @@ pub struct LimitUsage {
     pub requests_per_second: Option<f64>,
     /// The rate of sent bytes over the last few seconds.
     pub bytes_per_second: Option<f64>,
-    /// The bytes of all stored messages.
+    /// The bytes of all stored messages, or 128 bytes for each message beyond 100,000 if that is more.
     pub stored_bytes: Option<u64>,
     /// The number of queues, topics and HTTP subscriptions, which share one limit.
     pub queues: u64,

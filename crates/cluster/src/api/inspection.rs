@@ -8,7 +8,7 @@ use hikyaku_queue::{Look, PartitionId, PeekFilter, Place, QueueId};
 
 use super::operating::OperateError;
 use crate::node::Node;
-use crate::partition::{LargestGroups, PeekedMessage, PeekedMessages};
+use crate::partition::{LargestGroups, PeekedMessage, PeekedMessages, StorageCharge};
 use crate::router::CallError;
 use crate::router::queue_numbers::{AllQueueNumbers, QueueSet};
 use crate::router::stored_bytes::Freshness;
@@ -39,18 +39,21 @@ impl Node {
         self.router().queue_numbers(set, self.catalogue()).await
     }
 
-    /// The bytes that each tenant has stored. Tenants without any are missing, and so is what a leader has that does not
-    /// answer.
+    /// How much of a storage limit each tenant uses, in bytes. Tenants without messages are missing, and so is what a
+    /// leader has that does not answer.
     pub async fn stored_bytes_by_tenant(&self) -> BTreeMap<TenantId, u64> {
         let leaders = self
             .router()
             .stored_bytes_everywhere(Freshness::Current, self.catalogue());
         let answers = leaders.await.into_values().filter_map(|it| it.bytes);
-        let mut sums = BTreeMap::new();
+        let mut sums = BTreeMap::<TenantId, StorageCharge>::new();
         for (tenant, charge) in answers.flatten() {
-            *sums.entry(tenant).or_default() += charge.total();
+            *sums.entry(tenant).or_default() += charge;
         }
-        sums
+        let uses = sums
+            .into_iter()
+            .map(|(tenant, charge)| (tenant, charge.limit_use()));
+        uses.collect()
     }
 
     /// The message groups with the most waiting messages. Fails unless the leader of every partition lists its own.

@@ -145,7 +145,7 @@ pub enum SubmitError {
     /// Too many calls wait, or there is no memory for bodies. No effect.
     #[error("the partition is overloaded")]
     Overloaded,
-    /// There is no space for new bodies. No effect.
+    /// There is no space for new bodies, or for the records of further received messages. No effect.
     #[error("the disk is full")]
     DiskFull,
     /// The tenant has used its share of the memory for queue state. No effect.

@@ -3,6 +3,7 @@
 //! An outbox item counts for the queue that it waits for. What counts for a deleted queue is removed within seconds.
 
 use std::collections::BTreeMap;
+use std::iter::Sum;
 use std::ops::AddAssign;
 
 use hikyaku_metadata::{QueueRecord, QueueRole};
@@ -10,6 +11,12 @@ use hikyaku_queue::QueueId;
 
 use super::handle::PartitionHandle;
 use crate::metadata::catalogue::Catalogue;
+
+/// About what a message takes on the disk besides its content.
+const MESSAGE_OVERHEAD_BYTES: u64 = 128;
+
+/// So many messages of a tenant count only with their content, so that a small limit means just what it says.
+const MESSAGES_WITHOUT_OVERHEAD: u64 = 100_000;
 
 /// The stored bytes of a queue, a topic, a buffer or a whole tenant, by where they are.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -22,12 +29,25 @@ pub struct StorageCharge {
     pub backlog: u64,
     /// The part of `messages` that is the definitions of timers, which no consumer can free.
     pub definitions: u64,
+    /// The number of messages in queues, buffers, histories, archives and outboxes.
+    pub message_count: u64,
 }
 
 impl StorageCharge {
-    /// What counts towards the limit.
+    /// All stored bytes.
     pub fn total(self) -> u64 {
         self.messages + self.history + self.backlog
+    }
+
+    /// How much of its limit a tenant with this charge uses. Tiny messages use the limit by their number, because they
+    /// could otherwise take a hundred times the limit on the disk.
+    pub fn limit_use(self) -> u64 {
+        self.total().max(self.overhead())
+    }
+
+    fn overhead(self) -> u64 {
+        let charged_messages = self.message_count.saturating_sub(MESSAGES_WITHOUT_OVERHEAD);
+        charged_messages.saturating_mul(MESSAGE_OVERHEAD_BYTES)
     }
 
     /// How many more bytes of copies a tenant with this limit takes: its limit, and an allowance of as much again.
@@ -36,7 +56,9 @@ impl StorageCharge {
         let used = self
             .total()
             .saturating_sub(self.definitions.saturating_sub(limit));
-        limit.saturating_mul(2).saturating_sub(used)
+        limit
+            .saturating_mul(2)
+            .saturating_sub(used.max(self.overhead()))
     }
 }
 
@@ -46,6 +68,15 @@ impl AddAssign for StorageCharge {
         self.history += more.history;
         self.backlog += more.backlog;
         self.definitions += more.definitions;
+        self.message_count += more.message_count;
+    }
+}
+
+impl Sum for StorageCharge {
+    fn sum<I: Iterator<Item = Self>>(charges: I) -> Self {
+        let mut sum = Self::default();
+        charges.for_each(|charge| sum += charge);
+        sum
     }
 }
 
@@ -76,11 +107,19 @@ impl PartitionHandle {
                         } else {
                             0
                         },
+                        message_count: partition.stored_messages(queue),
                         ..StorageCharge::default()
                     };
                     (queue, charge)
                 });
-            (charges.collect(), partition.waiting_bytes().collect())
+            let mut charges: BTreeMap<_, _> = charges.collect();
+            for (flow, messages) in partition.waiting_messages() {
+                charges
+                    .entry(flow.destination.queue)
+                    .or_default()
+                    .message_count += messages;
+            }
+            (charges, partition.waiting_bytes().collect())
         });
         for (flow, bytes) in flows.into_iter().filter(|(_, bytes)| *bytes > 0) {
             // The copy of a replay enters no history.

@@ -8,6 +8,7 @@ mod descriptor_fetches;
 mod descriptor_pauses;
 mod entry_time;
 mod forced;
+mod full_disk;
 mod length_limits;
 mod memory;
 mod observations;
@@ -36,6 +37,7 @@ use tokio::time::Instant;
 use super::call::{Call, SubmitError, own_call};
 use super::cancelled_receives::CancelledReceives;
 use super::descriptor_waits::DescriptorWaits;
+use super::full_disk_throttle::FullDiskThrottle;
 use super::handle::PartitionHandle;
 use super::holders::Holders;
 use super::long_polls::LongPolls;
@@ -145,6 +147,7 @@ pub struct LeaderTask {
     /// When memory is reported ahead of the next housekeeping.
     memory_report_at: Option<Instant>,
     receive_throttle: super::receive_throttle::ReceiveThrottle,
+    full_disk_throttle: Option<FullDiskThrottle>,
     /// When a group with a disk short of space gets its next entry.
     space_entry_at: Instant,
     /// When the remains of deleted queues are next looked for.
@@ -234,6 +237,7 @@ impl LeaderTask {
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
             memory_report_at: None,
             receive_throttle: Default::default(),
+            full_disk_throttle: None,
             space_entry_at: Instant::now(),
             sweep_at: Instant::now() + SWEEP_INTERVAL,
             advancing: BTreeSet::new(),
@@ -472,6 +476,7 @@ impl LeaderTask {
             let since = now - std::mem::replace(&mut self.last_housekeeping, now);
             self.housekeeping_at = now + until_tick(HOUSEKEEPING_INTERVAL);
             self.long_polls.remove_abandoned();
+            self.forget_full_disk();
             self.check_cut_off();
             self.advancing.clear();
             self.ask_for_awaited_turns();

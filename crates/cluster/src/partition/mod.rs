@@ -19,6 +19,7 @@ mod cancelled_receives;
 mod charges;
 mod descriptor_waits;
 mod expirations;
+mod full_disk_throttle;
 mod full_queues;
 mod handle;
 mod held_time;

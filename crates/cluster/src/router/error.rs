@@ -13,7 +13,7 @@ pub enum CallError {
     /// The partition has more to do than it can. Try again later. No effect.
     #[error("the partition is overloaded")]
     Overloaded,
-    /// There is no space for new messages. Try again later. No effect.
+    /// There is no space for new messages, or for the records of further received messages. Try again later. No effect.
     #[error("the disk is full")]
     DiskFull,
     /// The tenant has used its share of the memory for queue state. Try again later. No effect.

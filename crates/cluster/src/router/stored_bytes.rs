@@ -52,11 +52,11 @@ pub struct LeaderAnswer {
 
 /// The tenant would store more than it may.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-#[error("storage quota exceeded: the tenant stores {stored} bytes, and its limit is {limit}")]
+#[error("storage quota exceeded: the tenant uses {stored} bytes, and its limit is {limit}")]
 pub struct TooManyBytes {
     /// Its limit.
     pub limit: u64,
-    /// What it has stored.
+    /// How much of the limit it uses.
     pub stored: u64,
 }
 
@@ -243,11 +243,13 @@ impl StoredBytes {
 
     /// Admits so many bytes, unless the tenant would exceed its limit.
     pub fn admit(&self, tenant: TenantId, bytes: u64, limit: u64) -> Result<(), TooManyBytes> {
-        let fits = |charge: StorageCharge| charge.total().saturating_add(bytes) <= limit;
+        let fits = |charge: StorageCharge| {
+            charge.total().saturating_add(bytes) <= limit && charge.limit_use() <= limit
+        };
         self.admit_if(tenant, bytes, fits)
             .map_err(|charge| TooManyBytes {
                 limit,
-                stored: charge.total(),
+                stored: charge.limit_use(),
             })
     }
 
@@ -411,6 +413,7 @@ fn charge_to_wire(
         backlog: charge.backlog,
         inherited: 0,
         definitions: charge.definitions,
+        message_count: charge.message_count,
     }
 }
 
@@ -421,6 +424,7 @@ fn charge_from_wire(row: &wire::TenantBytes) -> Option<((TenantId, QueueId), Sto
         history: row.history,
         backlog: row.backlog + row.inherited,
         definitions: row.definitions,
+        message_count: row.message_count,
     };
     Some((
         (TenantId::parse(&row.tenant).ok()?, QueueId(row.queue)),
@@ -465,6 +469,7 @@ mod tests {
             history: 20,
             backlog: 4_300,
             definitions: 1,
+            message_count: 2,
         };
         let row = ((tenant(1), QueueId(7)), charge);
         assert_eq!(charge_to_wire(row).bytes, 4_321);

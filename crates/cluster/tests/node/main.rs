@@ -16,6 +16,7 @@ mod failed_replicas;
 mod failover;
 mod forced;
 mod formats;
+mod full_disk_receives;
 mod full_disks;
 mod health;
 mod held_polls;

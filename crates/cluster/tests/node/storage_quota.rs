@@ -5,13 +5,14 @@ use std::time::Duration;
 
 use hikyaku_cluster::{Node, Outgoing};
 use hikyaku_metadata::{QueueRecord, TenantId};
-use hikyaku_storage::SimDisk;
-use hikyaku_test_node::Wires;
+use hikyaku_storage::{LogConfig, SimDisk};
+use hikyaku_test_node::{NodeBuilder, Wires};
 use hikyaku_test_support::wait::Wait;
 use tokio::time::sleep;
 
 use super::support::{
-    Expect, cluster, delete_all, disks, message, queue, send, start, stop_all, up_to,
+    Expect, cluster, delete_all, disks, large_batches, message, queue, queue_with, send, start,
+    start_ready, stop_all, up_to,
 };
 
 const LIMIT: u64 = 1_000;
@@ -96,4 +97,32 @@ async fn all_nodes_know_of_what_is_stored() {
         until_accepted(node, LIMIT).await;
     }
     stop_all(nodes).await;
+}
+
+/// A tiny message takes about a hundred times its size on the disk.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn tiny_messages_use_up_the_limit_by_their_number() {
+    const LIMIT: u64 = 1 << 20;
+    let mut builder = NodeBuilder::standalone(&Arc::new(SimDisk::new(1)));
+    builder.log = LogConfig::default();
+    let node = start_ready(builder).await;
+    let orders = queue_with(&node, "orders", false, large_batches(1_000)).await;
+    let has_room = async || {
+        sleep(LONGER_THAN_A_SUM_IS_USED).await;
+        node.admit_bytes(TenantId::DEFAULT, [1], LIMIT).await == [Ok(())]
+    };
+    for _ in 0..108 {
+        send(&node, &orders, vec![sized(0, 1); 1_000]).await;
+    }
+    assert!(has_room().await);
+
+    send(&node, &orders, vec![sized(0, 1); 1_000]).await;
+    assert!(!has_room().await);
+    let used = node.stored_bytes_by_tenant().await;
+    assert_eq!(used[&TenantId::DEFAULT], 9_000 * 128);
+
+    let received = node.received(&orders, up_to(1_000)).await;
+    delete_all(&node, &orders, &received).await;
+    assert!(has_room().await);
+    node.stop().await;
 }

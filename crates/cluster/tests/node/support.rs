@@ -10,7 +10,7 @@ use hikyaku_cluster::{
     ReceiveRequest, Received, SendFailure,
 };
 use hikyaku_metadata::{Attributes, CreateQueue, QueueRecord, TenantId};
-use hikyaku_queue::{Command, MessageId, Operation, PartitionId, RequestId, Sent};
+use hikyaku_queue::{Command, MessageId, Operation, PartitionId, QueueOptions, RequestId, Sent};
 use hikyaku_raft::RaftNode;
 use hikyaku_records::Records;
 use hikyaku_storage::SimDisk;
@@ -283,6 +283,16 @@ pub async fn queue_with(
         ..new_queue(TenantId::DEFAULT, name)
     };
     create_queue(node, create).await
+}
+
+/// The attributes of a queue that takes batches of so many messages.
+pub fn large_batches(batch_size: u16) -> Attributes {
+    let mut attributes = Attributes::default();
+    let size = Some(batch_size.to_string().into_bytes());
+    attributes
+        .tagged
+        .set(QueueOptions::MAXIMUM_BATCH_SIZE, size);
+    attributes
 }
 
 pub fn partition_of(queue: &QueueRecord) -> PartitionId {

@@ -109,6 +109,11 @@ impl History {
         }
     }
 
+    /// How many messages the whole history has.
+    pub fn messages(&self) -> u64 {
+        self.names.messages()
+    }
+
     /// How many messages a span has. It visits every range.
     pub fn count(&self, Span { after, through }: Span) -> u64 {
         let ranges = self.names.iter();

@@ -19,6 +19,9 @@ use crate::slice::backlogs::GroupBacklog;
 use crate::slice::counts::Counts;
 use crate::slice::peek::{Look, PeekFilter, PeekPage};
 
+/// About the memory of a message that waits in an outbox for another partition.
+const FORWARDED_BYTES: usize = 256;
+
 impl Partition {
     /// Whether a receive at `now` may find a message. The leader proposes no receive that would find
     /// nothing. In rare cases all messages found have expired; the receive then removes them.
@@ -278,11 +281,25 @@ impl Partition {
         history.map_or(0, History::stored_bytes)
     }
 
+    /// How many messages a slice stores, including delayed ones, those in flight and the history.
+    pub fn stored_messages(&self, queue: QueueId) -> u64 {
+        self.slice(queue).map_or(0, |slice| {
+            slice.len() + slice.history().map_or(0, History::messages)
+        })
+    }
+
     /// The stored bytes of each flow in the outboxes.
     pub fn waiting_bytes(&self) -> impl Iterator<Item = (Flow, u64)> {
         self.outboxes
             .flows()
             .map(|(flow, backlog)| (flow, backlog.bytes))
+    }
+
+    /// The number of items of each flow in the outboxes.
+    pub fn waiting_messages(&self) -> impl Iterator<Item = (Flow, u64)> {
+        self.outboxes
+            .flows()
+            .map(|(flow, backlog)| (flow, backlog.messages))
     }
 
     /// The number of records that receives add to a slice: of its tracked messages, and of attempts beyond the usual.
@@ -297,7 +314,31 @@ impl Partition {
 
     /// The bytes of memory the partition holds, estimated.
     pub fn state_bytes(&self) -> usize {
-        self.slice_bytes + self.requests.bytes() + self.outboxes.bytes()
+        self.slice_bytes + self.response_bytes() + self.outboxes.bytes()
+    }
+
+    /// The part of [`Partition::state_bytes`] that holds responses for retries, which expire within seconds.
+    pub fn response_bytes(&self) -> usize {
+        self.requests.bytes()
+    }
+
+    /// Whether a queue is among those that hold most of [`Partition::response_bytes`].
+    pub fn has_many_responses(&self, queue: QueueId) -> bool {
+        self.requests.has_many_of(queue)
+    }
+
+    /// The part of [`Partition::state_bytes`] that the receives of a queue can enlarge: the queue's slice, the slice of its
+    /// dead-letter queue, and the dead letters that wait in outboxes.
+    pub fn state_bytes_with_dead_letters(&self, queue: QueueId) -> usize {
+        let slice_bytes = |queue| self.slices.get(&queue).map_or(0, |hosted| hosted.bytes);
+        let redrive = self
+            .descriptor(queue)
+            .and_then(|descriptor| descriptor.redrive.as_ref());
+        let dead_letter_bytes = redrive.map_or(0, |redrive| {
+            let waiting = self.outboxes.forwarded_to(redrive.target) as usize;
+            slice_bytes(redrive.target) + waiting * FORWARDED_BYTES
+        });
+        slice_bytes(queue) + dead_letter_bytes
     }
 
     /// The part of [`Partition::state_bytes`] that each queue holds. A queue may appear several times.

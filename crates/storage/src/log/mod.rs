@@ -115,6 +115,11 @@ impl Log {
         self.engine.shared.has_room()
     }
 
+    /// The configured free space that sends need, in bytes.
+    pub fn min_free_bytes(&self) -> u64 {
+        self.engine.shared.config.min_free_bytes
+    }
+
     /// Follows the space on the disk: notified when the level changes.
     pub fn watch_space(&self) -> watch::Receiver<DiskSpace> {
         self.engine.shared.space.subscribe()

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hikyaku_admin_api::v1;
+use hikyaku_cluster::StorageCharge;
 use hikyaku_metadata::{Limit, Limits, SourceKind, UNLIMITED};
 use tonic::Status;
 
@@ -30,7 +31,7 @@ pub(crate) async fn get(
         limits: to_json(record.settings.limits),
         effective_limits: effective(node.catalogue().limits_of(tenant)),
         usage: v1::LimitUsage {
-            stored_bytes: Some(charges.values().map(|charge| charge.total()).sum()),
+            stored_bytes: Some(charges.values().copied().sum::<StorageCharge>().limit_use()),
             queues: node.catalogue().limited_count_of(tenant) as u64,
             requests_per_second: load.map(|it| rounded(it.requests_per_second)),
             bytes_per_second: load.map(|it| rounded(it.bytes_per_second)),

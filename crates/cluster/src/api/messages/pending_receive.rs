@@ -88,6 +88,7 @@ impl EmptyAnswers {
             Err(
                 error @ (CallError::Overloaded
                 | CallError::NoRoom { .. }
+                | CallError::DiskFull
                 | CallError::MemoryFull
                 | CallError::KeyUnavailable),
             ) => {

@@ -298,7 +298,7 @@ impl LeaderTask {
 
     /// What is too scarce for the messages of a call, if anything.
     fn shortage(&self, call: &Call) -> Option<Shortage> {
-        if !self.raft.has_room() || self.group.refuses_messages() {
+        if self.is_disk_full() {
             Some(Shortage::Disk)
         } else if self.is_out_of_memory_for(call.command.queue)
             && !self.moves_within_memory(call)
@@ -394,7 +394,7 @@ impl LeaderTask {
 
     /// Proposes a receive that may find something or has an answer already. Others wait, or are answered
     /// without a log entry.
-    pub(super) fn admit_receive(&mut self, call: Call) {
+    pub(super) fn admit_receive(&mut self, mut call: Call) {
         let now_ms = self.now_ms();
         // The response to an earlier attempt may be forgotten by now, so "no messages" could be untrue.
         if call.command.not_after < now_ms {
@@ -423,21 +423,32 @@ impl LeaderTask {
             let candidate = !repeats_only && machine.has_candidate(queue, now_ms);
             (candidate, at_once)
         });
-        if candidate && !at_once && self.throttles_receive(queue) {
-            return call.refuse(SubmitError::MemoryFull);
-        }
         // Polls that came earlier are served first.
         let first_in_line = !self.long_polls.has_queue(queue) || call.wait_until.is_none();
         if at_once || (candidate && first_in_line) {
-            match self.higher_limit(&call, now_ms) {
-                Some(bytes) => call.answer(Reply::TooLarge { bytes }, now_ms),
-                None => self.enqueue(call),
+            if let Some(bytes) = self.higher_limit(&call, now_ms) {
+                call.answer(Reply::TooLarge { bytes }, now_ms);
+            } else if !at_once && let Err(error) = self.throttle_receive(&mut call) {
+                call.refuse(error);
+            } else {
+                self.enqueue(call);
             }
             return;
         }
         self.park_or_answer(call, now_ms);
         if candidate {
             self.grant(queue, now_ms);
+        }
+    }
+
+    /// Fails if memory or disk space is too short for the messages that a receive would take.
+    pub(super) fn throttle_receive(&mut self, call: &mut Call) -> Result<(), SubmitError> {
+        if self.lacks_memory_for_receive(call.command.queue) {
+            Err(SubmitError::MemoryFull)
+        } else if self.fit_receive_to_disk(&mut call.command) {
+            Ok(())
+        } else {
+            Err(SubmitError::DiskFull)
         }
     }
 

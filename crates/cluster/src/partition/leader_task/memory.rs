@@ -89,7 +89,7 @@ impl LeaderTask {
     }
 
     /// Whether a receive that would take messages is rejected for lack of memory.
-    pub(super) fn throttles_receive(&mut self, queue: QueueId) -> bool {
+    pub(super) fn lacks_memory_for_receive(&mut self, queue: QueueId) -> bool {
         if !self.is_out_of_memory_for(queue) {
             return false;
         }

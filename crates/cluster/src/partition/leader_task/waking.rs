@@ -43,7 +43,7 @@ impl LeaderTask {
         let mut told = 0;
         while told < receivable
             && (!is_at_limit || (self.long_polls.granting(queue) as u64) < receivable)
-            && let Some(call) = self.long_polls.grant(queue)
+            && let Some(mut call) = self.long_polls.grant(queue)
         {
             if call.is_probe() {
                 told += 1;
@@ -52,6 +52,9 @@ impl LeaderTask {
             } else if let Some(bytes) = self.higher_limit(&call, now_ms) {
                 told += call.command.operation.batch_size() as u64;
                 call.answer(Reply::TooLarge { bytes }, now_ms);
+                self.long_polls.notified(queue);
+            } else if let Err(error) = self.throttle_receive(&mut call) {
+                call.refuse(error);
                 self.long_polls.notified(queue);
             } else {
                 self.enqueue(call);

@@ -46,6 +46,16 @@ pub(crate) fn of_call(error: CallError) -> SqsError {
     }
 }
 
+/// A receive that failed.
+pub(crate) fn of_receive(error: CallError) -> SqsError {
+    if error != CallError::DiskFull {
+        return of_call(error);
+    }
+    let text = "The disks are full, and the receives of this queue use too much of the remaining space. \
+                Delete the messages that were received, and try again later.";
+    SqsError::new(ErrorCode::RequestThrottled, text)
+}
+
 /// The control plane did not answer.
 pub(crate) fn of_control(unavailable: ControlUnavailable) -> SqsError {
     let ControlUnavailable = unavailable;

@@ -233,10 +233,7 @@ impl Fixture {
 
     /// What counts against a tenant's limit of stored bytes.
     pub async fn charge(&self, owner: Signer) -> StorageCharge {
-        let mut sum = StorageCharge::default();
-        for charge in self.0.node.storage_of(tenant(owner)).await.into_values() {
-            sum += charge;
-        }
-        sum
+        let charges = self.0.node.storage_of(tenant(owner)).await;
+        charges.into_values().sum()
     }
 }

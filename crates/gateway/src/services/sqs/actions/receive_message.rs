@@ -114,7 +114,7 @@ async fn take(
     };
     match call.node.receive_until(queue, request, stopping).await {
         Ok(received) => Ok(confirm_when_written(received, call)),
-        Err(ReceiveError::Call(error)) => Err(errors::of_call(error)),
+        Err(ReceiveError::Call(error)) => Err(errors::of_receive(error)),
         // AWS returns this error only for short polls.
         Err(ReceiveError::OverInFlightLimit) if wait_seconds > 0 => Ok(Vec::new()),
         Err(ReceiveError::OverInFlightLimit) => Err(SqsError::too_many_in_flight()),

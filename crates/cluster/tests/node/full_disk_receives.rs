@@ -1,0 +1,165 @@
+//! Receives that enlarge the checkpoint of a full disk.
+//!
+//! Messages that wait take almost no room in a checkpoint, so the disk's reserve does not provide for their records once
+//! they have been received. Only a checkpoint frees the disk.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hikyaku_cluster::{CallError, Node, ReceiveError, ReceiveRequest, Received};
+use hikyaku_metadata::{Attributes, QueueRecord, RedriveTarget};
+use hikyaku_queue::QueueOptions;
+use hikyaku_storage::SimDisk;
+use hikyaku_test_node::NodeBuilder;
+use hikyaku_test_support::wait::{Wait, retry};
+use tokio::time::sleep;
+
+use super::support::{
+    consume, delete_all, large_batches, message, queue, queue_with, send, start_ready, try_send,
+    up_to,
+};
+
+const BATCH: u16 = 100;
+const PAUSE: Duration = Duration::from_millis(500);
+const DRAIN_PAUSE: Duration = Duration::from_millis(100);
+const HOLD: Duration = Duration::from_mins(10);
+
+/// A node whose disk is full of the tiny messages of `orders`.
+struct Scene {
+    node: Arc<Node>,
+    orders: Arc<QueueRecord>,
+    dead_letters: Arc<QueueRecord>,
+    /// Has one message.
+    other: Arc<QueueRecord>,
+    stored: usize,
+}
+
+impl Scene {
+    /// `adjust` changes the attributes of `orders`.
+    async fn start(adjust: impl FnOnce(&mut Attributes)) -> Self {
+        let disk = Arc::new(SimDisk::new(1));
+        let mut builder = NodeBuilder::standalone(&disk);
+        builder.log.min_free_bytes = 256 << 10;
+        let node = start_ready(builder).await;
+        let dead_letters = queue_with(&node, "dead", false, large_batches(BATCH)).await;
+        let mut attributes = large_batches(BATCH);
+        adjust(&mut attributes);
+        let orders = queue_with(&node, "orders", false, attributes).await;
+        let other = queue(&node, "other", false).await;
+        send(&node, &other, vec![message(1)]).await;
+
+        disk.set_capacity(Some(disk.used_bytes() + (2 << 20)));
+        let batch = vec![message(0); BATCH.into()];
+        let mut stored = 0;
+        while try_send(&node, &orders, batch.clone()).await.is_ok() {
+            stored += batch.len();
+            sleep(PAUSE).await;
+        }
+        assert!(stored > 20_000, "{stored}");
+        Self {
+            node,
+            orders,
+            dead_letters,
+            other,
+            stored,
+        }
+    }
+
+    /// `None` if the receive is throttled.
+    async fn receive(&self, queue: &QueueRecord, request: ReceiveRequest) -> Option<Vec<Received>> {
+        match self.node.receive(queue, request).await {
+            Err(ReceiveError::Call(CallError::DiskFull)) => None,
+            received => Some(received.expect("received")),
+        }
+    }
+
+    /// Tries to receive all of `orders` twice, and pauses only after a rejection or for `pause`.
+    async fn receive_without_deleting(&self, request: ReceiveRequest, pause: Duration) {
+        for _ in 0..2 * self.stored / usize::from(BATCH) {
+            let received = self.receive(&self.orders, request.clone()).await;
+            sleep(received.map_or(PAUSE, |_| pause)).await;
+        }
+    }
+
+    async fn assert_that_consumers_free_the_disk(self) {
+        consume(&self.node, &self.other, 1).await;
+        sleep(HOLD).await;
+        let mut deleted = 0;
+        for _ in 0..20_000 {
+            for queue in [&self.dead_letters, &self.orders] {
+                let received = self.receive(queue, up_to(BATCH)).await.unwrap_or_default();
+                if !received.is_empty() {
+                    delete_all(&self.node, queue, &received).await;
+                }
+                deleted += received.len();
+            }
+            if deleted == self.stored {
+                break;
+            }
+            sleep(DRAIN_PAUSE).await;
+        }
+        assert_eq!(deleted, self.stored);
+        let send = async || {
+            try_send(&self.node, &self.other, vec![message(0)])
+                .await
+                .map_err(retry)
+        };
+        let recovery = Wait::for_secs(120).every_ms(1_000);
+        recovery.poll(send).await.expect("sends come back");
+        self.node.stop().await;
+    }
+}
+
+fn hiding_for(timeout: Duration) -> ReceiveRequest {
+    ReceiveRequest {
+        visibility_timeout_ms: Some(timeout.as_millis() as u64),
+        ..up_to(BATCH)
+    }
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn the_responses_of_a_fast_drain_leave_room_for_a_checkpoint() {
+    let scene = Scene::start(|_| {}).await;
+    scene.assert_that_consumers_free_the_disk().await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn messages_in_flight_leave_room_for_a_checkpoint() {
+    let scene = Scene::start(|_| {}).await;
+    scene
+        .receive_without_deleting(hiding_for(HOLD), PAUSE)
+        .await;
+    scene.assert_that_consumers_free_the_disk().await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn dead_letters_leave_room_for_a_checkpoint() {
+    let scene = Scene::start(|attributes| {
+        attributes.redrive_target = Some(Some(RedriveTarget {
+            queue: "dead".to_owned(),
+            max_receive_count: 1,
+        }));
+    });
+    let scene = scene.await;
+    scene
+        .receive_without_deleting(hiding_for(Duration::ZERO), PAUSE)
+        .await;
+    scene.assert_that_consumers_free_the_disk().await;
+}
+
+/// At its rate limit, a queue has nothing to hand out when the poll arrives.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn polls_that_had_to_wait_leave_room_for_a_checkpoint() {
+    let scene = Scene::start(|attributes| {
+        attributes
+            .tagged
+            .set(QueueOptions::RATE, Some("100/1".into()));
+    });
+    let scene = scene.await;
+    let poll = ReceiveRequest {
+        wait: Duration::from_secs(20),
+        ..hiding_for(HOLD)
+    };
+    scene.receive_without_deleting(poll, Duration::ZERO).await;
+    scene.assert_that_consumers_free_the_disk().await;
+}
