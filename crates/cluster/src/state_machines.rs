@@ -56,6 +56,10 @@ impl Machine for PartitionMachine {
         Ok(outcomes)
     }
 
+    fn memory_bytes(&self) -> usize {
+        self.0.state_bytes()
+    }
+
     fn live_runs(&self) -> Vec<LiveRun> {
         let runs = self.0.live_runs().into_iter();
         runs.map(|run| LiveRun {

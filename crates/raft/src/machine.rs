@@ -18,6 +18,12 @@ pub trait Machine: Send + 'static {
     /// rather than guess, since replicas that skip different entries diverge.
     fn apply(&mut self, index: u64, head: &[u8]) -> Result<Self::Reply, MachineError>;
 
+    /// An estimate of the state's memory, which a checkpoint does not exceed. It is read for every entry. A machine whose
+    /// state grows by no more than the size of its commands need not report it.
+    fn memory_bytes(&self) -> usize {
+        0
+    }
+
     /// Every message body still needed, in order of name.
     fn live_runs(&self) -> Vec<LiveRun>;
 

@@ -27,6 +27,7 @@ const HOLD: Duration = Duration::from_mins(10);
 /// A node whose disk is full of the tiny messages of `orders`.
 struct Scene {
     node: Arc<Node>,
+    disk: Arc<SimDisk>,
     orders: Arc<QueueRecord>,
     dead_letters: Arc<QueueRecord>,
     /// Has one message.
@@ -58,6 +59,7 @@ impl Scene {
         assert!(stored > 20_000, "{stored}");
         Self {
             node,
+            disk,
             orders,
             dead_letters,
             other,
@@ -161,5 +163,26 @@ async fn polls_that_had_to_wait_leave_room_for_a_checkpoint() {
         ..hiding_for(HOLD)
     };
     scene.receive_without_deleting(poll, Duration::ZERO).await;
+    scene.assert_that_consumers_free_the_disk().await;
+}
+
+/// A receive adds far more to the state than to the log, so it does not bring the disk closer to full by itself.
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn receives_just_before_the_disk_fills_leave_room_for_a_checkpoint() {
+    let scene = Scene::start(|_| {}).await;
+    scene
+        .disk
+        .set_capacity(Some(scene.disk.used_bytes() + (512 << 10)));
+    sleep(Duration::from_secs(5)).await;
+    assert!(
+        !scene
+            .node
+            .disk_space()
+            .expect("a storage node")
+            .refuses_sends()
+    );
+    scene
+        .receive_without_deleting(hiding_for(HOLD), PAUSE)
+        .await;
     scene.assert_that_consumers_free_the_disk().await;
 }

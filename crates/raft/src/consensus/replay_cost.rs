@@ -3,7 +3,7 @@
 //! An entry may hold one message or thousands, so the unit is a byte of commands: their size grows with the messages that
 //! they name.
 
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 use crate::consensus::types::EntryData;
 
@@ -20,6 +20,8 @@ const SAVING_FACTOR: u64 = 4;
 #[derive(Default)]
 pub struct ReplayCost {
     bytes: AtomicU64,
+    /// By how much the state's memory has grown; negative if it has shrunk.
+    memory_growth: AtomicI64,
     checkpoint_bytes: AtomicU64,
 }
 
@@ -35,9 +37,23 @@ impl ReplayCost {
         self.bytes.fetch_add(bytes, Ordering::Relaxed);
     }
 
+    /// Counts what an applied entry has done to the state's memory.
+    pub fn add_growth(&self, bytes_before: usize, bytes_after: usize) {
+        let growth = bytes_after as i64 - bytes_before as i64;
+        self.memory_growth.fetch_add(growth, Ordering::Relaxed);
+    }
+
+    /// About the most by which the next checkpoint can exceed the last. A state grows by about the size of its commands,
+    /// but a short command can also add a record for each of many messages.
+    fn growth(&self) -> u64 {
+        let memory_growth = self.memory_growth.load(Ordering::Relaxed);
+        self.bytes().max(u64::try_from(memory_growth).unwrap_or(0))
+    }
+
     /// Counts from zero, because the state was captured for a checkpoint or restored from one.
     pub fn reset(&self) {
         self.bytes.store(0, Ordering::Relaxed);
+        self.memory_growth.store(0, Ordering::Relaxed);
     }
 
     /// Records the size of that checkpoint's state.
@@ -62,13 +78,12 @@ pub fn groups_over<'a>(
     largest_over(max_bytes, groups.map(|(id, cost)| (cost.saving(), id)))
 }
 
-/// The groups to checkpoint, so that the states of the others together can have grown by at most about `max_bytes`. A
-/// state grows by about the size of its commands at most.
+/// The groups to checkpoint, so that the states of the others together can have grown by at most about `max_bytes`.
 pub fn groups_grown_over<'a>(
     max_bytes: u64,
     groups: impl Iterator<Item = (u64, &'a ReplayCost)>,
 ) -> Vec<u64> {
-    largest_over(max_bytes, groups.map(|(id, cost)| (cost.bytes(), id)))
+    largest_over(max_bytes, groups.map(|(id, cost)| (cost.growth(), id)))
 }
 
 /// `sizes` has the bytes and the id of each group.

@@ -269,8 +269,11 @@ impl<M: Machine> AnyMachine for HostedMachine<M> {
                 None
             }
             EntryPayload::Normal(data) => {
+                let memory_before = state.machine.memory_bytes();
                 let reply = state.machine.apply(index, &data.head)?;
                 self.replay_cost.add(data);
+                self.replay_cost
+                    .add_growth(memory_before, state.machine.memory_bytes());
                 Some(Box::new(reply) as Box<dyn std::any::Any + Send + Sync>)
             }
         };

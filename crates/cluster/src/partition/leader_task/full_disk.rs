@@ -1,11 +1,11 @@
 //! Applies the throttle for receives while the disks are full.
 
 use hikyaku_metadata::TenantId;
-use hikyaku_queue::{Command, Operation, SQS_BATCH_SIZE};
+use hikyaku_queue::{Command, Operation};
 use tokio::time::Instant;
 
 use super::LeaderTask;
-use crate::partition::full_disk_throttle::{Allowances, FullDiskThrottle, Receive, Verdict};
+use crate::partition::full_disk_throttle::{Allowances, FullDiskThrottle, Receive};
 
 impl LeaderTask {
     /// Whether this node, or every majority of the replicas, has no space for new messages.
@@ -44,7 +44,7 @@ impl LeaderTask {
             .full_disk_throttle
             .get_or_insert_with(|| FullDiskThrottle::new(receive, allowances));
         let had_throttled = throttle.has_throttled();
-        let verdict = throttle.judge(receive, Instant::now());
+        let batch_size_max = throttle.admit(receive, Instant::now());
         if throttle.has_throttled() && !had_throttled {
             tracing::warn!(
                 partition = self.partition.0,
@@ -52,11 +52,11 @@ impl LeaderTask {
                 "the disks are full: throttling the receives that enlarge the next checkpoint"
             );
         }
-        if verdict == Verdict::AdmitSmallBatch
-            && let Operation::Receive { max, .. } = &mut command.operation
+        if let (Some(batch_size_max), Operation::Receive { max, .. }) =
+            (batch_size_max, &mut command.operation)
         {
-            *max = SQS_BATCH_SIZE.min(*max);
+            *max = batch_size_max.min(*max);
         }
-        verdict != Verdict::Reject
+        batch_size_max.is_some()
     }
 }
