@@ -75,11 +75,11 @@ impl Scene {
         }
     }
 
-    /// Tries to receive all of `orders` twice, and pauses only after a rejection or for `pause`.
-    async fn receive_without_deleting(&self, request: ReceiveRequest, pause: Duration) {
+    /// Tries to receive all of `orders` twice.
+    async fn receive_without_deleting(&self, request: ReceiveRequest) {
         for _ in 0..2 * self.stored / usize::from(BATCH) {
-            let received = self.receive(&self.orders, request.clone()).await;
-            sleep(received.map_or(PAUSE, |_| pause)).await;
+            self.receive(&self.orders, request.clone()).await;
+            sleep(PAUSE).await;
         }
     }
 
@@ -128,9 +128,7 @@ async fn the_responses_of_a_fast_drain_leave_room_for_a_checkpoint() {
 #[tokio::test(crate = "seeded", start_paused = true)]
 async fn messages_in_flight_leave_room_for_a_checkpoint() {
     let scene = Scene::start(|_| {}).await;
-    scene
-        .receive_without_deleting(hiding_for(HOLD), PAUSE)
-        .await;
+    scene.receive_without_deleting(hiding_for(HOLD)).await;
     scene.assert_that_consumers_free_the_disk().await;
 }
 
@@ -144,7 +142,7 @@ async fn dead_letters_leave_room_for_a_checkpoint() {
     });
     let scene = scene.await;
     scene
-        .receive_without_deleting(hiding_for(Duration::ZERO), PAUSE)
+        .receive_without_deleting(hiding_for(Duration::ZERO))
         .await;
     scene.assert_that_consumers_free_the_disk().await;
 }
@@ -162,7 +160,11 @@ async fn polls_that_had_to_wait_leave_room_for_a_checkpoint() {
         wait: Duration::from_secs(20),
         ..hiding_for(HOLD)
     };
-    scene.receive_without_deleting(poll, Duration::ZERO).await;
+    let mut held = 0;
+    while let Some(received) = scene.receive(&scene.orders, poll.clone()).await {
+        held += received.len();
+        assert!(!received.is_empty() && held < 2_000, "{held}");
+    }
     scene.assert_that_consumers_free_the_disk().await;
 }
 
@@ -181,8 +183,6 @@ async fn receives_just_before_the_disk_fills_leave_room_for_a_checkpoint() {
             .expect("a storage node")
             .refuses_sends()
     );
-    scene
-        .receive_without_deleting(hiding_for(HOLD), PAUSE)
-        .await;
+    scene.receive_without_deleting(hiding_for(HOLD)).await;
     scene.assert_that_consumers_free_the_disk().await;
 }
