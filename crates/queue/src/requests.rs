@@ -206,10 +206,8 @@ impl Requests {
             .map(|(queue, bytes)| (*queue, *bytes))
     }
 
-    /// Whether the answers of a queue take at least half of the average among the queues that have answers.
-    pub fn has_many_of(&self, queue: QueueId) -> bool {
-        let own_bytes = self.bytes_by_queue.get(&queue);
-        own_bytes.is_some_and(|bytes| 2 * bytes * self.bytes_by_queue.len() >= self.bytes())
+    pub fn bytes_of(&self, queue: QueueId) -> usize {
+        self.bytes_by_queue.get(&queue).copied().unwrap_or(0)
     }
 
     pub fn check(&self) -> Result<(), &'static str> {

@@ -2,11 +2,12 @@
 //!
 //! Only a new checkpoint frees a full disk, and the disk's reserve follows the size of the last checkpoint. A message that
 //! waits takes almost no room in a checkpoint, but a received message or a dead letter takes a record until it is deleted.
-//! So the records may grow by an *allowance* after the disks have filled. Beyond the allowance, each tenant that receives
-//! keeps an equal share of it, which its queues share in turn. A queue that has grown by more than its share is throttled.
+//! So the records may grow by an *allowance* after the disks have filled. Beyond the allowance, each active tenant keeps
+//! an equal share of it. If a tenant has grown by more than its share, its queues that have grown the most are throttled.
 //!
 //! A checkpoint also holds the responses that are kept for retries, so a fast drain enlarges the checkpoint too. Responses
-//! have an allowance of their own. Beyond that allowance, the busiest queues wait until some responses have expired.
+//! have an allowance of their own. Beyond that allowance, the busy queues of a tenant above its share wait until some
+//! responses have expired.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,11 +23,17 @@ const RECORDS_DIVISOR: usize = 4;
 /// throughput, so few of them can use that much at once.
 const RESPONSES_DIVISOR: usize = 8;
 
+/// The queues of a tenant that is beyond its share divide this part of the share, so that its healthy queues continue.
+const QUEUE_SHARES_DIVISOR: usize = 4;
+
 /// About the memory of a message in flight.
 const RECORD_BYTES: usize = 64;
 
 const ALLOWANCE_BYTES_MIN: usize = 1_024 * RECORD_BYTES;
 const TENANT_SHARE_BYTES_MIN: usize = 100 * RECORD_BYTES;
+
+/// How often the active queues are measured.
+const RECOUNT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// How often a throttled queue gets a small batch while it does not grow.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
@@ -38,67 +45,72 @@ const TRIAL_INTERVAL_MIN: Duration = Duration::from_secs(30);
 /// A tenant with many throttled queues gets one such batch in this time, so that its growth does not depend on their number.
 const TRIAL_INTERVAL_PER_QUEUE: Duration = Duration::from_secs(1);
 
-/// The receives of one partition since its disks have filled.
-pub(super) struct FullDiskThrottle {
-    allowances: Allowances,
-    first: Receive,
-    tenants: BTreeMap<TenantId, Tenant>,
-    has_throttled: bool,
+/// Bytes of memory, of a queue, a tenant or a partition.
+#[derive(Clone, Copy, Default)]
+pub(super) struct StateBytes {
+    /// Everything but responses.
+    pub records: usize,
+    pub responses: usize,
 }
 
-/// By how much the memory of a partition may grow.
-#[derive(Clone, Copy)]
-pub(super) struct Allowances {
-    record_bytes: usize,
-    response_bytes: usize,
+/// The current size of a partition's state.
+pub(super) trait Measure {
+    fn partition(&self) -> StateBytes;
+    /// The part that the receives of a queue can enlarge.
+    fn queue(&self, queue: QueueId) -> StateBytes;
 }
 
-impl Allowances {
-    pub fn new(min_free_bytes: u64, partitions: usize) -> Self {
-        let min_free_bytes = usize::try_from(min_free_bytes).unwrap_or(usize::MAX);
-        Self {
-            record_bytes: ALLOWANCE_BYTES_MIN
-                .max(min_free_bytes / RECORDS_DIVISOR / partitions.max(1)),
-            response_bytes: ALLOWANCE_BYTES_MIN.max(min_free_bytes / RESPONSES_DIVISOR),
-        }
-    }
-}
-
-/// A receive that would take messages, and the state before that receive.
+/// A receive that would take messages.
 #[derive(Clone, Copy)]
 pub(super) struct Receive {
     pub owner: TenantId,
     pub queue: QueueId,
-    /// Without responses.
-    pub queue_bytes: usize,
-    /// Without responses.
-    pub partition_bytes: usize,
-    /// Of the whole partition.
-    pub response_bytes: usize,
-    /// Whether the queue is among those with the most responses.
-    pub has_many_responses: bool,
+    pub batch_size: u16,
+    pub at: Instant,
+}
+
+/// The receives of one partition since its disks have filled.
+pub(super) struct FullDiskThrottle {
+    allowance: StateBytes,
+    /// The partition's state at its first receive.
+    baseline: StateBytes,
+    tenants: BTreeMap<TenantId, Tenant>,
+    counted_at: Option<Instant>,
+    has_throttled: bool,
 }
 
 #[derive(Default)]
 struct Tenant {
-    /// The state of each queue at its first receive.
+    /// The records of each active queue at its first receive. A queue is active while it is larger than then, or has
+    /// responses.
     baselines: BTreeMap<QueueId, usize>,
-    /// Of the queues that have been throttled.
+    /// The growth of those queues' records, and their responses.
+    used: StateBytes,
+    /// Of the queues that are throttled.
     last_small_batches: BTreeMap<QueueId, SmallBatch>,
 }
 
 struct SmallBatch {
     at: Instant,
-    queue_bytes_before: usize,
+    records_before: usize,
+}
+
+/// By how much each of so many partitions may grow.
+pub(super) fn allowance(min_free_bytes: u64, partitions: usize) -> StateBytes {
+    let min_free_bytes = usize::try_from(min_free_bytes).unwrap_or(usize::MAX);
+    StateBytes {
+        records: ALLOWANCE_BYTES_MIN.max(min_free_bytes / RECORDS_DIVISOR / partitions.max(1)),
+        responses: ALLOWANCE_BYTES_MIN.max(min_free_bytes / RESPONSES_DIVISOR),
+    }
 }
 
 impl FullDiskThrottle {
-    /// Begins with the partition's first receive.
-    pub fn new(first: Receive, allowances: Allowances) -> Self {
+    pub fn new(state: &impl Measure, allowance: StateBytes) -> Self {
         Self {
-            allowances,
-            first,
+            allowance,
+            baseline: state.partition(),
             tenants: BTreeMap::new(),
+            counted_at: None,
             has_throttled: false,
         }
     }
@@ -108,62 +120,95 @@ impl FullDiskThrottle {
         self.has_throttled
     }
 
-    /// The most messages that a receive may take; `None` if the receive is rejected.
-    pub fn admit(&mut self, receive: Receive, now: Instant) -> Option<u16> {
-        let response_bytes_max = self.first.response_bytes + self.allowances.response_bytes;
-        let batch_size_max =
-            if receive.has_many_responses && receive.response_bytes > response_bytes_max {
-                None
-            } else if let Some(room_bytes) = self.room_bytes(receive) {
-                let messages = u16::try_from(room_bytes / RECORD_BYTES).unwrap_or(u16::MAX);
-                Some(messages.max(SQS_BATCH_SIZE))
-            } else {
-                let tenant = self.tenants.entry(receive.owner).or_default();
-                tenant
-                    .take_small_batch(receive, now)
-                    .then_some(SQS_BATCH_SIZE)
-            };
+    /// How many messages a receive may take; `None` if the receive is rejected.
+    pub fn admit(&mut self, receive: Receive, state: &impl Measure) -> Option<u16> {
+        self.recount_if_due(receive.at, state);
+        let tenants = self.tenants.len() + usize::from(!self.tenants.contains_key(&receive.owner));
+        let tenant = self.tenants.entry(receive.owner).or_default();
+        let partition = state.partition();
+        let StateBytes { records, responses } = state.queue(receive.queue);
+        let baseline = *tenant.baselines.entry(receive.queue).or_insert(records);
+
+        let queue_shares = QUEUE_SHARES_DIVISOR * tenant.baselines.len();
+        let response_share = self.allowance.responses / tenants;
+        let has_too_many_responses = partition.responses
+            > self.baseline.responses + self.allowance.responses
+            && tenant.used.responses > response_share
+            && responses > response_share / queue_shares;
+        let tenant_share = TENANT_SHARE_BYTES_MIN.max(self.allowance.records / tenants);
+        let queue_share = tenant_share / queue_shares;
+        let rooms = [
+            (self.baseline.records + self.allowance.records).checked_sub(partition.records),
+            tenant_share.checked_sub(tenant.used.records),
+            (baseline + queue_share).checked_sub(records),
+        ];
+        let batch_size_max = if has_too_many_responses {
+            None
+        } else if let Some(room_bytes) = rooms.into_iter().flatten().max() {
+            tenant.last_small_batches.remove(&receive.queue);
+            let messages = u16::try_from(room_bytes / RECORD_BYTES).unwrap_or(u16::MAX);
+            Some(messages.max(SQS_BATCH_SIZE))
+        } else {
+            tenant
+                .take_small_batch(receive, records)
+                .then_some(SQS_BATCH_SIZE)
+        };
         self.has_throttled |= batch_size_max.is_none();
-        batch_size_max
+        let batch_size = batch_size_max?.min(receive.batch_size);
+        tenant.used.records += usize::from(batch_size) * RECORD_BYTES;
+        Some(batch_size)
     }
 
-    /// By how much the queue may still grow; `None` if the queue is throttled.
-    fn room_bytes(&mut self, receive: Receive) -> Option<usize> {
-        let baselines = &mut self.tenants.entry(receive.owner).or_default().baselines;
-        let baseline = *baselines
-            .entry(receive.queue)
-            .or_insert(receive.queue_bytes);
-        let queues = baselines.len();
-        let allowance = self.allowances.record_bytes;
-        let tenant_share = TENANT_SHARE_BYTES_MIN.max(allowance / self.tenants.len());
-        let in_share = (baseline + tenant_share / queues).checked_sub(receive.queue_bytes);
-        let in_allowance =
-            (self.first.partition_bytes + allowance).checked_sub(receive.partition_bytes);
-        in_share.max(in_allowance)
+    fn recount_if_due(&mut self, now: Instant, state: &impl Measure) {
+        if self
+            .counted_at
+            .is_some_and(|at| now - at < RECOUNT_INTERVAL)
+        {
+            return;
+        }
+        self.counted_at = Some(now);
+        self.tenants.retain(|_, tenant| {
+            tenant.recount(state);
+            !tenant.baselines.is_empty()
+        });
     }
 }
 
 impl Tenant {
+    /// Measures the active queues, and forgets the others.
+    fn recount(&mut self, state: &impl Measure) {
+        self.used = StateBytes::default();
+        self.baselines.retain(|queue, baseline| {
+            let bytes = state.queue(*queue);
+            let growth = bytes.records.saturating_sub(*baseline);
+            self.used.records += growth;
+            self.used.responses += bytes.responses;
+            growth > 0 || bytes.responses > 0
+        });
+        self.last_small_batches
+            .retain(|queue, _| self.baselines.contains_key(queue));
+    }
+
     /// Whether it is time for the next small batch of a throttled queue.
-    fn take_small_batch(&mut self, receive: Receive, now: Instant) -> bool {
+    fn take_small_batch(&mut self, receive: Receive, records: usize) -> bool {
         let throttled_queues = u32::try_from(self.last_small_batches.len()).unwrap_or(u32::MAX);
         let trial_interval = TRIAL_INTERVAL_MIN.max(TRIAL_INTERVAL_PER_QUEUE * throttled_queues);
         let is_due = self
             .last_small_batches
             .get(&receive.queue)
             .is_none_or(|last| {
-                let has_grown = receive.queue_bytes > last.queue_bytes_before;
-                now - last.at
-                    >= if has_grown {
-                        trial_interval
-                    } else {
-                        DRAIN_INTERVAL
-                    }
+                let has_grown = records > last.records_before;
+                let interval = if has_grown {
+                    trial_interval
+                } else {
+                    DRAIN_INTERVAL
+                };
+                receive.at - last.at >= interval
             });
         if is_due {
             let batch = SmallBatch {
-                at: now,
-                queue_bytes_before: receive.queue_bytes,
+                at: receive.at,
+                records_before: records,
             };
             self.last_small_batches.insert(receive.queue, batch);
         }
@@ -172,104 +217,4 @@ impl Tenant {
 }
 
 #[cfg(test)]
-mod tests {
-    use super::*;
-
-    const ALLOWANCE: usize = 1 << 20;
-    const SMALL_BATCH: Option<u16> = Some(SQS_BATCH_SIZE);
-
-    /// A receive in a partition that is beyond its allowance. Queue 0 belongs to a second tenant.
-    fn receive(queue: u64, queue_bytes: usize) -> Receive {
-        let second_tenant = TenantId::parse("000000000001").expect("twelve digits");
-        Receive {
-            owner: if queue == 0 {
-                second_tenant
-            } else {
-                TenantId::DEFAULT
-            },
-            queue: QueueId(queue),
-            queue_bytes,
-            partition_bytes: ALLOWANCE + 1,
-            response_bytes: 0,
-            has_many_responses: false,
-        }
-    }
-
-    /// The partition and these queues were empty when the disks filled.
-    fn throttle(queues: impl IntoIterator<Item = u64>, now: Instant) -> FullDiskThrottle {
-        let first = Receive {
-            partition_bytes: 0,
-            ..receive(1, 0)
-        };
-        let allowances = Allowances {
-            record_bytes: ALLOWANCE,
-            response_bytes: ALLOWANCE,
-        };
-        let mut throttle = FullDiskThrottle::new(first, allowances);
-        for queue in queues {
-            assert!(throttle.admit(receive(queue, 0), now).is_some());
-        }
-        throttle
-    }
-
-    #[test]
-    fn a_tenant_keeps_its_share_however_many_queues_another_tenant_has() {
-        let now = Instant::now();
-        let mut throttle = throttle(0..200, now);
-        let nearly_half = ALLOWANCE / 2 - 50 * RECORD_BYTES;
-        assert_eq!(throttle.admit(receive(0, nearly_half), now), Some(50));
-    }
-
-    #[test]
-    fn the_first_receives_of_many_queues_take_little() {
-        let now = Instant::now();
-        let mut throttle = throttle(1..4_000, now);
-        assert_eq!(throttle.admit(receive(4_000, 0), now), SMALL_BATCH);
-    }
-
-    #[test]
-    fn only_a_busy_queue_waits_for_responses_to_expire() {
-        let now = Instant::now();
-        let mut throttle = throttle([1], now);
-        let mut is_admitted = |response_bytes, has_many_responses| {
-            let receive = Receive {
-                response_bytes,
-                has_many_responses,
-                ..receive(1, 0)
-            };
-            throttle.admit(receive, now).is_some()
-        };
-        assert!(is_admitted(ALLOWANCE, true));
-        assert!(!is_admitted(ALLOWANCE + 1, true));
-        assert!(is_admitted(ALLOWANCE + 1, false));
-    }
-
-    #[test]
-    fn a_throttled_queue_waits_long_only_while_it_grows() {
-        let start = Instant::now();
-        let mut throttle = throttle([1, 2], start);
-        let mut admit = |bytes, after| throttle.admit(receive(1, bytes), start + after);
-        assert_eq!(admit(ALLOWANCE, Duration::ZERO), SMALL_BATCH);
-        assert_eq!(admit(ALLOWANCE, DRAIN_INTERVAL / 2), None);
-        assert_eq!(admit(ALLOWANCE, DRAIN_INTERVAL), SMALL_BATCH);
-        assert_eq!(admit(ALLOWANCE + 1, TRIAL_INTERVAL_MIN), None);
-        assert_eq!(
-            admit(ALLOWANCE + 1, DRAIN_INTERVAL + TRIAL_INTERVAL_MIN),
-            SMALL_BATCH
-        );
-    }
-
-    #[test]
-    fn each_of_many_throttled_queues_gets_its_turn_but_less_often() {
-        let start = Instant::now();
-        let mut throttle = throttle(1..=100, start);
-        let mut admitted = |bytes, seconds| {
-            let now = start + Duration::from_secs(seconds);
-            let batches = (1..=100).filter_map(|queue| throttle.admit(receive(queue, bytes), now));
-            batches.count()
-        };
-        assert_eq!(admitted(ALLOWANCE, 0), 100);
-        assert_eq!(admitted(ALLOWANCE + 1, 99), 0);
-        assert_eq!(admitted(ALLOWANCE + 1, 100), 100);
-    }
-}
+mod tests;

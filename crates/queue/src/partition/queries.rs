@@ -322,9 +322,9 @@ impl Partition {
         self.requests.bytes()
     }
 
-    /// Whether a queue is among those that hold most of [`Partition::response_bytes`].
-    pub fn has_many_responses(&self, queue: QueueId) -> bool {
-        self.requests.has_many_of(queue)
+    /// One queue's part of [`Partition::response_bytes`].
+    pub fn response_bytes_of(&self, queue: QueueId) -> usize {
+        self.requests.bytes_of(queue)
     }
 
     /// The part of [`Partition::state_bytes`] that the receives of a queue can enlarge: the queue's slice, the slice of its

@@ -1,11 +1,13 @@
 //! Applies the throttle for receives while the disks are full.
 
 use hikyaku_metadata::TenantId;
-use hikyaku_queue::{Command, Operation};
+use hikyaku_queue::{Command, Operation, Partition, QueueId};
 use tokio::time::Instant;
 
 use super::LeaderTask;
-use crate::partition::full_disk_throttle::{Allowances, FullDiskThrottle, Receive};
+use crate::partition::full_disk_throttle::{
+    FullDiskThrottle, Measure, Receive, StateBytes, allowance,
+};
 
 impl LeaderTask {
     /// Whether this node, or every majority of the replicas, has no space for new messages.
@@ -25,38 +27,54 @@ impl LeaderTask {
         if !self.is_disk_full() {
             return true;
         }
-        let queue = command.queue;
-        let owner = self.owner_of(queue);
+        let owner = self.owner_of(command.queue);
+        let Operation::Receive { max, .. } = &mut command.operation else {
+            return true;
+        };
         if owner == TenantId::SYSTEM {
             return true;
         }
-        let receive = self.group.with_machine(|machine| Receive {
+        let receive = Receive {
             owner,
-            queue,
-            queue_bytes: machine.0.state_bytes_with_dead_letters(queue),
-            partition_bytes: machine.0.state_bytes() - machine.0.response_bytes(),
-            response_bytes: machine.0.response_bytes(),
-            has_many_responses: machine.0.has_many_responses(queue),
-        });
-        let allowances =
-            Allowances::new(self.raft.min_free_bytes(), self.view.router.routes().len());
-        let throttle = self
+            queue: command.queue,
+            batch_size: *max,
+            at: Instant::now(),
+        };
+        let allowance = allowance(self.raft.min_free_bytes(), self.view.router.routes().len());
+        let had_throttled = self
             .full_disk_throttle
-            .get_or_insert_with(|| FullDiskThrottle::new(receive, allowances));
-        let had_throttled = throttle.has_throttled();
-        let batch_size_max = throttle.admit(receive, Instant::now());
-        if throttle.has_throttled() && !had_throttled {
-            tracing::warn!(
+            .as_ref()
+            .is_some_and(FullDiskThrottle::has_throttled);
+        let batch_size = self.group.with_machine(|machine| {
+            let new = || FullDiskThrottle::new(&machine.0, allowance);
+            let throttle = self.full_disk_throttle.get_or_insert_with(new);
+            throttle.admit(receive, &machine.0)
+        });
+        match batch_size {
+            Some(batch_size) => *max = batch_size,
+            None if had_throttled => {}
+            None => tracing::warn!(
                 partition = self.partition.0,
                 tenant = %owner,
                 "the disks are full: throttling the receives that enlarge the next checkpoint"
-            );
+            ),
         }
-        if let (Some(batch_size_max), Operation::Receive { max, .. }) =
-            (batch_size_max, &mut command.operation)
-        {
-            *max = batch_size_max.min(*max);
+        batch_size.is_some()
+    }
+}
+
+impl Measure for Partition {
+    fn partition(&self) -> StateBytes {
+        StateBytes {
+            records: self.state_bytes() - self.response_bytes(),
+            responses: self.response_bytes(),
         }
-        batch_size_max.is_some()
+    }
+
+    fn queue(&self, queue: QueueId) -> StateBytes {
+        StateBytes {
+            records: self.state_bytes_with_dead_letters(queue),
+            responses: self.response_bytes_of(queue),
+        }
     }
 }
