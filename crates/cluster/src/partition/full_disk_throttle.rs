@@ -3,13 +3,15 @@
 //! Only a new checkpoint frees a full disk, and the disk's reserve follows the size of the last checkpoint. A message that
 //! waits takes almost no room in a checkpoint, but a received message or a dead letter takes a record until it is deleted.
 //! So the records may grow by an *allowance* after the disks have filled. Beyond the allowance, each active tenant keeps
-//! an equal share of it. If a tenant has grown by more than its share, its queues that have grown the most are throttled.
+//! an equal share of it. If a tenant has grown by more than its share, each of its queues keeps a small part, and is
+//! throttled beyond that part.
 //!
 //! A checkpoint also holds the responses that are kept for retries, so a fast drain enlarges the checkpoint too. Responses
 //! have an allowance of their own. Beyond that allowance, the busy queues of a tenant above its share wait until some
 //! responses have expired.
 
 use std::collections::BTreeMap;
+use std::iter::once;
 use std::time::Duration;
 
 use hikyaku_metadata::TenantId;
@@ -35,6 +37,9 @@ const TENANT_SHARE_BYTES_MIN: usize = 100 * RECORD_BYTES;
 /// How often the active queues are measured.
 const RECOUNT_INTERVAL: Duration = Duration::from_millis(100);
 
+/// Longer than a receive takes to be applied, and than its response is kept.
+const IDLE_AFTER: Duration = Duration::from_secs(30);
+
 /// How often a throttled queue gets a small batch while it does not grow.
 const DRAIN_INTERVAL: Duration = Duration::from_millis(100);
 
@@ -56,7 +61,7 @@ pub(super) struct StateBytes {
 /// The current size of a partition's state.
 pub(super) trait Measure {
     fn partition(&self) -> StateBytes;
-    /// The part that the receives of a queue can enlarge.
+    fn dead_letter_queue(&self, source: QueueId) -> Option<QueueId>;
     fn queue(&self, queue: QueueId) -> StateBytes;
 }
 
@@ -81,18 +86,23 @@ pub(super) struct FullDiskThrottle {
 
 #[derive(Default)]
 struct Tenant {
-    /// The records of each active queue at its first receive. A queue is active while it is larger than then, or has
-    /// responses.
-    baselines: BTreeMap<QueueId, usize>,
+    /// Those that have grown, and those that a recent receive may enlarge.
+    active_queues: BTreeMap<QueueId, ActiveQueue>,
     /// The growth of those queues' records, and their responses.
     used: StateBytes,
     /// Of the queues that are throttled.
     last_small_batches: BTreeMap<QueueId, SmallBatch>,
 }
 
+struct ActiveQueue {
+    /// Its records when it became active.
+    baseline: usize,
+    last_receive_at: Instant,
+}
+
 struct SmallBatch {
     at: Instant,
-    records_before: usize,
+    growth_before: usize,
 }
 
 /// By how much each of so many partitions may grow.
@@ -126,31 +136,37 @@ impl FullDiskThrottle {
         let tenants = self.tenants.len() + usize::from(!self.tenants.contains_key(&receive.owner));
         let tenant = self.tenants.entry(receive.owner).or_default();
         let partition = state.partition();
-        let StateBytes { records, responses } = state.queue(receive.queue);
-        let baseline = *tenant.baselines.entry(receive.queue).or_insert(records);
+        let enlarged_queues = once(receive.queue).chain(state.dead_letter_queue(receive.queue));
+        let growth: usize = enlarged_queues
+            .map(|queue| tenant.activate(queue, state, receive.at))
+            .sum();
 
-        let queue_shares = QUEUE_SHARES_DIVISOR * tenant.baselines.len();
+        let queue_shares = QUEUE_SHARES_DIVISOR * tenant.active_queues.len();
         let response_share = self.allowance.responses / tenants;
         let has_too_many_responses = partition.responses
             > self.baseline.responses + self.allowance.responses
-            && tenant.used.responses > response_share
-            && responses > response_share / queue_shares;
+            && tenant.used.responses > response_share;
+        let is_busy = state.queue(receive.queue).responses > response_share / queue_shares;
         let tenant_share = TENANT_SHARE_BYTES_MIN.max(self.allowance.records / tenants);
-        let queue_share = tenant_share / queue_shares;
         let rooms = [
             (self.baseline.records + self.allowance.records).checked_sub(partition.records),
             tenant_share.checked_sub(tenant.used.records),
-            (baseline + queue_share).checked_sub(records),
+            (tenant_share / queue_shares).checked_sub(growth),
         ];
-        let batch_size_max = if has_too_many_responses {
+        let batch_size_max = if has_too_many_responses && is_busy {
             None
         } else if let Some(room_bytes) = rooms.into_iter().flatten().max() {
             tenant.last_small_batches.remove(&receive.queue);
+            let room_bytes = if has_too_many_responses {
+                0
+            } else {
+                room_bytes
+            };
             let messages = u16::try_from(room_bytes / RECORD_BYTES).unwrap_or(u16::MAX);
             Some(messages.max(SQS_BATCH_SIZE))
         } else {
             tenant
-                .take_small_batch(receive, records)
+                .take_small_batch(receive, growth)
                 .then_some(SQS_BATCH_SIZE)
         };
         self.has_throttled |= batch_size_max.is_none();
@@ -168,36 +184,47 @@ impl FullDiskThrottle {
         }
         self.counted_at = Some(now);
         self.tenants.retain(|_, tenant| {
-            tenant.recount(state);
-            !tenant.baselines.is_empty()
+            tenant.recount(now, state);
+            !tenant.active_queues.is_empty()
         });
     }
 }
 
 impl Tenant {
+    /// Records a receive that may enlarge a queue, and returns by how much the queue has grown so far.
+    fn activate(&mut self, queue: QueueId, state: &impl Measure, now: Instant) -> usize {
+        let records = state.queue(queue).records;
+        let active = self.active_queues.entry(queue).or_insert(ActiveQueue {
+            baseline: records,
+            last_receive_at: now,
+        });
+        active.last_receive_at = now;
+        records.saturating_sub(active.baseline)
+    }
+
     /// Measures the active queues, and forgets the others.
-    fn recount(&mut self, state: &impl Measure) {
+    fn recount(&mut self, now: Instant, state: &impl Measure) {
         self.used = StateBytes::default();
-        self.baselines.retain(|queue, baseline| {
+        self.active_queues.retain(|queue, active| {
             let bytes = state.queue(*queue);
-            let growth = bytes.records.saturating_sub(*baseline);
+            let growth = bytes.records.saturating_sub(active.baseline);
             self.used.records += growth;
             self.used.responses += bytes.responses;
-            growth > 0 || bytes.responses > 0
+            growth > 0 || now - active.last_receive_at < IDLE_AFTER
         });
         self.last_small_batches
-            .retain(|queue, _| self.baselines.contains_key(queue));
+            .retain(|queue, _| self.active_queues.contains_key(queue));
     }
 
     /// Whether it is time for the next small batch of a throttled queue.
-    fn take_small_batch(&mut self, receive: Receive, records: usize) -> bool {
+    fn take_small_batch(&mut self, receive: Receive, growth: usize) -> bool {
         let throttled_queues = u32::try_from(self.last_small_batches.len()).unwrap_or(u32::MAX);
         let trial_interval = TRIAL_INTERVAL_MIN.max(TRIAL_INTERVAL_PER_QUEUE * throttled_queues);
         let is_due = self
             .last_small_batches
             .get(&receive.queue)
             .is_none_or(|last| {
-                let has_grown = records > last.records_before;
+                let has_grown = growth > last.growth_before;
                 let interval = if has_grown {
                     trial_interval
                 } else {
@@ -208,7 +235,7 @@ impl Tenant {
         if is_due {
             let batch = SmallBatch {
                 at: receive.at,
-                records_before: records,
+                growth_before: growth,
             };
             self.last_small_batches.insert(receive.queue, batch);
         }

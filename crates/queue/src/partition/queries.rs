@@ -327,18 +327,10 @@ impl Partition {
         self.requests.bytes_of(queue)
     }
 
-    /// The part of [`Partition::state_bytes`] that the receives of a queue can enlarge: the queue's slice, the slice of its
-    /// dead-letter queue, and the dead letters that wait in outboxes.
-    pub fn state_bytes_with_dead_letters(&self, queue: QueueId) -> usize {
-        let slice_bytes = |queue| self.slices.get(&queue).map_or(0, |hosted| hosted.bytes);
-        let redrive = self
-            .descriptor(queue)
-            .and_then(|descriptor| descriptor.redrive.as_ref());
-        let dead_letter_bytes = redrive.map_or(0, |redrive| {
-            let waiting = self.outboxes.forwarded_to(redrive.target) as usize;
-            slice_bytes(redrive.target) + waiting * FORWARDED_BYTES
-        });
-        slice_bytes(queue) + dead_letter_bytes
+    /// About the memory of a queue's slice, and of the messages that wait in outboxes to be forwarded to the queue.
+    pub fn state_bytes_of(&self, queue: QueueId) -> usize {
+        let slice_bytes = self.slices.get(&queue).map_or(0, |hosted| hosted.bytes);
+        slice_bytes + self.outboxes.forwarded_to(queue) as usize * FORWARDED_BYTES
     }
 
     /// The part of [`Partition::state_bytes`] that each queue holds. A queue may appear several times.

@@ -6,6 +6,9 @@ const ALLOWANCE_BYTES: usize = ALLOWANCE_MESSAGES * RECORD_BYTES;
 /// The queues from this one on belong to a second tenant.
 const SECOND_TENANT: u64 = 1_000;
 
+/// The dead-letter queue of the second tenant's queues.
+const DEAD_LETTERS: u64 = 1_999;
+
 #[derive(Default)]
 struct Queues(BTreeMap<QueueId, StateBytes>);
 
@@ -15,6 +18,10 @@ impl Measure for Queues {
             records: self.0.values().map(|bytes| bytes.records).sum(),
             responses: self.0.values().map(|bytes| bytes.responses).sum(),
         }
+    }
+
+    fn dead_letter_queue(&self, source: QueueId) -> Option<QueueId> {
+        (source.0 >= SECOND_TENANT).then_some(QueueId(DEAD_LETTERS))
     }
 
     fn queue(&self, queue: QueueId) -> StateBytes {
@@ -91,6 +98,20 @@ fn a_tenant_keeps_its_share_however_many_queues_it_or_another_tenant_has() {
 }
 
 #[test]
+fn a_shared_dead_letter_queue_counts_once() {
+    let mut scene = Scene::new();
+    scene.hoard(0);
+    for queue in SECOND_TENANT..SECOND_TENANT + 50 {
+        scene.receive(queue, 1);
+        scene.delete(queue, 1);
+    }
+    scene.bytes(DEAD_LETTERS).records += 100 * RECORD_BYTES;
+    scene.now += RECOUNT_INTERVAL;
+    let held = scene.hoard(SECOND_TENANT);
+    assert!(held.abs_diff(ALLOWANCE_MESSAGES / 2 - 100) <= 20, "{held}");
+}
+
+#[test]
 fn many_queues_do_not_multiply_the_allowance() {
     let mut scene = Scene::new();
     let held: usize = (0..100).map(|queue| scene.hoard(queue)).sum();
@@ -118,7 +139,7 @@ fn only_a_busy_queue_of_a_tenant_above_its_share_waits_for_responses_to_expire()
     scene.bytes(SECOND_TENANT).responses = ALLOWANCE_BYTES / 4;
     scene.now += RECOUNT_INTERVAL;
     assert_eq!(scene.receive(0, 10), 0);
-    assert_eq!(scene.receive(1, 10), 10);
+    assert_eq!(scene.receive(1, 1_000), 10);
     assert_eq!(scene.receive(SECOND_TENANT, 10), 10);
     scene.bytes(0).responses = 0;
     assert_eq!(scene.receive(0, 10), 10);

@@ -71,9 +71,13 @@ impl Measure for Partition {
         }
     }
 
+    fn dead_letter_queue(&self, source: QueueId) -> Option<QueueId> {
+        Some(self.descriptor(source)?.redrive.as_ref()?.target)
+    }
+
     fn queue(&self, queue: QueueId) -> StateBytes {
         StateBytes {
-            records: self.state_bytes_with_dead_letters(queue),
+            records: self.state_bytes_of(queue),
             responses: self.response_bytes_of(queue),
         }
     }
