@@ -258,6 +258,7 @@ mod tests {
             forced: false,
             granted: false,
             weight: 1,
+            reservations: Vec::new(),
             answer: Some(answer),
         };
         (call, waiting)

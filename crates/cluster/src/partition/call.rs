@@ -7,6 +7,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::pending_deliveries::Contention;
+use super::reservations::Reservation;
 use super::unconfirmed_deliveries::UnconfirmedDeliveries;
 use crate::consumer::Consumer;
 
@@ -26,6 +27,8 @@ pub struct Call {
     pub granted: bool,
     /// How many commands it counts as, in an entry and in its tenant's share. Set when it starts to wait for its turn.
     pub weight: usize,
+    /// The room that a throttle has given to a receive.
+    pub reservations: Vec<Reservation>,
     /// Where the answer goes; `None` for a command of the leader itself.
     pub answer: Option<oneshot::Sender<Result<Answered, SubmitError>>>,
 }
@@ -127,6 +130,7 @@ pub fn own_call(command: Command) -> Call {
         forced: false,
         granted: false,
         weight: 1,
+        reservations: Vec::new(),
         answer: None,
     }
 }

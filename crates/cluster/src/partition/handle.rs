@@ -135,6 +135,7 @@ impl PartitionHandle {
             forced,
             granted: false,
             weight: 1,
+            reservations: Vec::new(),
             answer: Some(answer),
         };
         match self.calls.try_send(call) {

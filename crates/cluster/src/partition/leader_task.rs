@@ -8,13 +8,14 @@ mod descriptor_fetches;
 mod descriptor_pauses;
 mod entry_time;
 mod forced;
-mod full_disk;
 mod length_limits;
 mod memory;
 mod observations;
 mod proposing;
 mod slow_disk;
+mod throttling;
 mod timers;
+mod transfer_pauses;
 mod turn_asks;
 mod turns;
 mod waking;
@@ -37,7 +38,6 @@ use tokio::time::Instant;
 use super::call::{Call, SubmitError, own_call};
 use super::cancelled_receives::CancelledReceives;
 use super::descriptor_waits::DescriptorWaits;
-use super::full_disk_throttle::FullDiskThrottle;
 use super::handle::PartitionHandle;
 use super::holders::Holders;
 use super::long_polls::LongPolls;
@@ -45,6 +45,7 @@ use super::message_rates::RateCounter;
 use super::pacing::Pacing;
 use super::pending_deliveries::PendingDeliveries;
 use super::proposal::Proposal;
+use super::receive_throttle::ReceiveThrottles;
 use super::return_path::ToLeader;
 use super::timer_rounds::TimerRounds;
 use super::unconfirmed_deliveries::ReturnPath;
@@ -146,8 +147,7 @@ pub struct LeaderTask {
     housekeeping_at: Instant,
     /// When memory is reported ahead of the next housekeeping.
     memory_report_at: Option<Instant>,
-    receive_throttle: super::receive_throttle::ReceiveThrottle,
-    full_disk_throttle: Option<FullDiskThrottle>,
+    throttles: ReceiveThrottles,
     /// When a group with a disk short of space gets its next entry.
     space_entry_at: Instant,
     /// When the remains of deleted queues are next looked for.
@@ -236,8 +236,7 @@ impl LeaderTask {
             last_housekeeping: Instant::now(),
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
             memory_report_at: None,
-            receive_throttle: Default::default(),
-            full_disk_throttle: None,
+            throttles: ReceiveThrottles::default(),
             space_entry_at: Instant::now(),
             sweep_at: Instant::now() + SWEEP_INTERVAL,
             advancing: BTreeSet::new(),
@@ -476,7 +475,7 @@ impl LeaderTask {
             let since = now - std::mem::replace(&mut self.last_housekeeping, now);
             self.housekeeping_at = now + until_tick(HOUSEKEEPING_INTERVAL);
             self.long_polls.remove_abandoned();
-            self.forget_full_disk();
+            self.forget_ended_shortages();
             self.check_cut_off();
             self.advancing.clear();
             self.ask_for_awaited_turns();

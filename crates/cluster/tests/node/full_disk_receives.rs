@@ -6,6 +6,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures_util::future::join_all;
 use hikyaku_cluster::{CallError, Node, ReceiveError, ReceiveRequest, Received};
 use hikyaku_metadata::{Attributes, QueueRecord, RedriveTarget};
 use hikyaku_queue::QueueOptions;
@@ -129,6 +130,18 @@ async fn the_responses_of_a_fast_drain_leave_room_for_a_checkpoint() {
 async fn messages_in_flight_leave_room_for_a_checkpoint() {
     let scene = Scene::start(|_| {}).await;
     scene.receive_without_deleting(hiding_for(HOLD)).await;
+    scene.assert_that_consumers_free_the_disk().await;
+}
+
+#[tokio::test(crate = "seeded", start_paused = true)]
+async fn concurrent_receives_share_one_allowance() {
+    const RECEIVES: usize = 100;
+    let scene = Scene::start(|_| {}).await;
+    let receives = (0..RECEIVES).map(|_| scene.receive(&scene.orders, hiding_for(HOLD)));
+    let batches = join_all(receives).await;
+    let held: usize = batches.iter().flatten().map(Vec::len).sum();
+    // The allowance is 1,024 messages, and each receive may take 10 more.
+    assert!((1_024..=1_024 + 10 * RECEIVES).contains(&held), "{held}");
     scene.assert_that_consumers_free_the_disk().await;
 }
 

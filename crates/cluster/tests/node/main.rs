@@ -28,6 +28,8 @@ mod largest_groups;
 mod load_placement;
 mod membership;
 mod memory;
+mod memory_receives;
+mod memory_transfers;
 mod message_limit;
 mod move_tasks;
 mod operating;

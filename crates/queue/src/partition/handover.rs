@@ -96,16 +96,6 @@ impl Partition {
         targets.any(|target| self.outboxes.forwarded_to(*target) >= FORWARDED_BACKLOG_MAX)
     }
 
-    /// Whether so many dead letters of a queue wait in outboxes that further ones should not take the memory of other tenants.
-    pub fn has_dead_letter_backlog(&self, queue: QueueId) -> bool {
-        let redrive = self
-            .descriptor(queue)
-            .and_then(|descriptor| descriptor.redrive.as_ref());
-        redrive.is_some_and(|redrive| {
-            self.outboxes.forwarded_to(redrive.target) >= FORWARDED_BACKLOG_MAX
-        })
-    }
-
     /// What this partition has taken of an outbox of `source`.
     pub fn split_marks(&self, outbox: Destination, source: PartitionId) -> SplitMarks {
         self.outboxes.split_marks(outbox, source, self.id)

@@ -12,6 +12,7 @@ use crate::limits::{DeliveryLimits, Limit};
 use crate::messages::history::History;
 use crate::messages::live_run::{LiveRun, union};
 use crate::messages::scheduled::Moment;
+use crate::messages::tracked::TRACKED_BYTES;
 use crate::operation;
 use crate::outbox::flows::Flow;
 use crate::slice::Slice;
@@ -302,14 +303,26 @@ impl Partition {
             .map(|(flow, backlog)| (flow, backlog.messages))
     }
 
-    /// The number of records that receives add to a slice: of its tracked messages, and of attempts beyond the usual.
+    /// The number of records that receives add to a queue: of its tracked messages, of its dead letters, and of attempts
+    /// beyond the usual. A dead letter on its way to the queue is as large as several records.
     pub fn receive_records(&self, queue: QueueId) -> usize {
         let all = self.slice(queue).into_iter().flat_map(Slice::by_priority);
-        all.map(|messages| match messages {
+        let in_slice = all.map(|messages| match messages {
+            // A standard queue tracks its dead letters.
             Messages::Standard(standard) => standard.tracked().len(),
-            Messages::Fifo(fifo) => fifo.tracked().len() + fifo.attempts.surplus(),
-        })
-        .sum()
+            Messages::Fifo(fifo) => {
+                fifo.tracked().len() + fifo.transferred().len() + fifo.attempts.surplus()
+            }
+        });
+        let forwarded = self.outboxes.forwarded_to(queue) as usize;
+        in_slice.sum::<usize>() + forwarded * (FORWARDED_BYTES / TRACKED_BYTES)
+    }
+
+    /// The number of a queue's messages that are dead letters, were moved, or were scheduled and have become due.
+    pub fn transferred_messages(&self, queue: QueueId) -> u64 {
+        let all = self.slice(queue).into_iter().flat_map(Slice::by_priority);
+        let in_slice: usize = all.map(|messages| messages.transferred().len()).sum();
+        in_slice as u64 + self.outboxes.forwarded_to(queue)
     }
 
     /// The bytes of memory the partition holds, estimated.

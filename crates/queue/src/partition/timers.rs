@@ -11,6 +11,7 @@ use crate::command::{Command, Operation};
 use crate::ids::QueueId;
 use crate::messages::scheduled::{Clock, Moment};
 use crate::reply::{Outcome, Reply};
+use crate::slice::Slice;
 
 /// The most scheduled messages that one command adds: about a millisecond of work.
 const DUE_MAX: usize = 500;
@@ -55,6 +56,13 @@ impl Partition {
             due.ready.extend(ready.take(max));
         }
         due
+    }
+
+    /// Whether a scheduled message of a queue is due at `now`.
+    pub fn has_due_message(&self, queue: QueueId, now: u64, day_offset_ms: i64) -> bool {
+        let day_ms = now.saturating_add_signed(day_offset_ms);
+        let scheduled = self.slice(queue).and_then(Slice::scheduled);
+        scheduled.is_some_and(|scheduled| scheduled.due(Moment { now, day_ms }).is_some())
     }
 
     /// Running timers twice is harmless, so the reply is not kept.

@@ -161,7 +161,7 @@ impl Slice {
         self.with(name).tracked().get(name)
     }
 
-    fn scheduled(&self) -> Option<&ScheduledMessages> {
+    pub fn scheduled(&self) -> Option<&ScheduledMessages> {
         self.option_state.as_ref().map(|it| &it.scheduled)
     }
 

@@ -136,7 +136,7 @@ fn entries_behind(core: &GroupCore) -> u64 {
     applied.saturating_sub(covered)
 }
 
-/// Gives up if the checkpoint does not fit on the disk, because the checkpoint of another group may free space.
+/// Writes a checkpoint. Gives up if the checkpoint does not fit on the disk, because the checkpoint of another group may free space.
 async fn checkpoint(core: &GroupCore) {
     let lacks_space = core.machine.lacks_space();
     lacks_space.store(false, Ordering::Relaxed);

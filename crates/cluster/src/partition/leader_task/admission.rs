@@ -18,7 +18,7 @@ use crate::router::leader_table::CUT_OFF_AFTER;
 use crate::state_machines::PartitionMachine;
 
 /// A queue with fewer messages in a partition takes deliveries even when memory is short.
-const SHORT_QUEUE_MESSAGES: u64 = 1_000;
+pub(super) const SHORT_QUEUE_MESSAGES: u64 = 1_000;
 
 /// A long delay is rejected while the time of day may be further off, because it could end that much too late.
 const DELAY_ERROR_MAX_MS: u64 = 2 * 60 * 60 * 1_000;
@@ -94,6 +94,7 @@ impl LeaderTask {
                 if self
                     .group
                     .with_machine(|machine| machine.0.is_redrive_backlogged(queue))
+                    || self.is_move_paused(queue)
                 {
                     *max = 0;
                 }
@@ -184,6 +185,7 @@ impl LeaderTask {
         {
             tracing::trace!(target: "rare_path", "retry_answered_from_stored_result");
         }
+        self.forget_growth_within_share(queue);
         call.weight = self.weight_of(&call);
         // The command proves the level, which its entry may have to log.
         let level = call.command.operation.required_level();
@@ -441,18 +443,8 @@ impl LeaderTask {
         }
     }
 
-    /// Fails if memory or disk space is too short for the messages that a receive would take.
-    pub(super) fn throttle_receive(&mut self, call: &mut Call) -> Result<(), SubmitError> {
-        if self.lacks_memory_for_receive(call.command.queue) {
-            Err(SubmitError::MemoryFull)
-        } else if self.fit_receive_to_disk(&mut call.command) {
-            Ok(())
-        } else {
-            Err(SubmitError::DiskFull)
-        }
-    }
-
-    pub(super) fn park_or_answer(&mut self, call: Call, now_ms: u64) {
+    pub(super) fn park_or_answer(&mut self, mut call: Call, now_ms: u64) {
+        call.reservations.clear();
         let queue = call.command.queue;
         self.advance_if_behind(queue, now_ms);
         if self

@@ -1,4 +1,4 @@
-//! Reports the partition's state to the node's memory budget, and decides whose sends and receives are throttled for it.
+//! Reports the partition's state to the node's memory budget, and decides who is throttled for it.
 
 use std::time::Duration;
 
@@ -8,19 +8,12 @@ use tokio::time::Instant;
 
 use super::LeaderTask;
 use crate::limits::memory_budget::TenantBytes;
-use crate::partition::receive_throttle::ReceiveThrottle;
 
 /// How often a follower reports while its state changes fast, so that it does not overshoot the reserve.
 const FAST_REPORT_INTERVAL: Duration = Duration::from_millis(100);
 
 /// A tenant's responses for retries count from this size on. They expire within seconds, and must not make every busy tenant large.
 const FREE_RESPONSE_BYTES: usize = 1 << 20;
-
-/// About the memory of a message that is received but not deleted.
-const RECEIVE_RECORD_BYTES: usize = 64;
-
-/// How many more of these a throttled tenant's queue may have in any case.
-const RECEIVE_HEADROOM_MIN: usize = 100;
 
 impl LeaderTask {
     /// The periodic report of every replica.
@@ -31,9 +24,6 @@ impl LeaderTask {
         self.memory.report(state_bytes);
         if self.memory.is_recount_due() {
             self.recount_memory();
-        }
-        if !self.has_memory_pressure() {
-            self.receive_throttle = ReceiveThrottle::default();
         }
     }
 
@@ -72,7 +62,7 @@ impl LeaderTask {
         tenants
     }
 
-    fn has_memory_pressure(&self) -> bool {
+    pub(super) fn has_memory_pressure(&self) -> bool {
         self.memory.budget().is_contended() || self.group.has_follower_short_of_memory()
     }
 
@@ -86,31 +76,6 @@ impl LeaderTask {
         owner != TenantId::SYSTEM
             && (self.memory.budget().throttles(owner)
                 || self.group.follower_throttles(owner.number()))
-    }
-
-    /// Whether a receive that would take messages is rejected for lack of memory.
-    pub(super) fn lacks_memory_for_receive(&mut self, queue: QueueId) -> bool {
-        if !self.is_out_of_memory_for(queue) {
-            return false;
-        }
-        if self
-            .group
-            .with_machine(|machine| machine.0.has_dead_letter_backlog(queue))
-        {
-            return true;
-        }
-        let budget = self.memory.budget();
-        let headroom = match budget.is_at_reserve() {
-            true => RECEIVE_HEADROOM_MIN,
-            false => RECEIVE_HEADROOM_MIN.max(budget.large_bytes() / RECEIVE_RECORD_BYTES),
-        };
-        let records = self
-            .group
-            .with_machine(|machine| machine.0.receive_records(queue));
-        let owner = self.owner_of(queue);
-        !self
-            .receive_throttle
-            .admits((owner, queue), records, headroom)
     }
 
     /// Marks the copies for throttled tenants. Their backlogs count for them, and would otherwise take the memory of all.

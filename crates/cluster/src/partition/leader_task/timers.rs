@@ -48,10 +48,14 @@ impl LeaderTask {
         // After an outage the machine's time of day is stale until the next entry sets it.
         let time = self.entry_time();
         let room = ROUND_QUEUES.min(self.free_places() / 2);
-        let due = self.group.with_machine(|machine| {
+        let paused = self.paused_timers(time);
+        let mut due = self.group.with_machine(|machine| {
             self.timers.next_ms = machine.0.next_timer(time.day_offset_ms);
-            machine.0.due_timers(time.now_ms, time.day_offset_ms, room)
+            machine
+                .0
+                .due_timers(time.now_ms, time.day_offset_ms, room + paused.len())
         });
+        due.ready.retain(|queue| !paused.contains(queue));
         for target in due.awaited_targets {
             self.fetch_for_timers(target);
         }

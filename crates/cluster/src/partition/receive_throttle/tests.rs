@@ -32,7 +32,7 @@ impl Measure for Queues {
 /// A partition whose queues always have messages.
 struct Scene {
     queues: Queues,
-    throttle: FullDiskThrottle,
+    throttle: ReceiveThrottle,
     now: Instant,
 }
 
@@ -44,7 +44,7 @@ impl Scene {
             responses: ALLOWANCE_BYTES,
         };
         Self {
-            throttle: FullDiskThrottle::new(&queues, allowance),
+            throttle: ReceiveThrottle::new(&queues, allowance),
             queues,
             now: Instant::now(),
         }
@@ -54,8 +54,8 @@ impl Scene {
         self.queues.0.entry(QueueId(queue)).or_default()
     }
 
-    /// Returns the number of received messages.
-    fn receive(&mut self, queue: u64, batch_size: u16) -> usize {
+    /// A receive that is not applied yet.
+    fn admit(&mut self, queue: u64, batch_size: u16) -> Option<Admitted> {
         let owner = format!("{:012}", queue / SECOND_TENANT);
         let receive = Receive {
             owner: TenantId::parse(&owner).expect("twelve digits"),
@@ -63,10 +63,13 @@ impl Scene {
             batch_size,
             at: self.now,
         };
-        let messages = self
-            .throttle
-            .admit(receive, &self.queues)
-            .map_or(0, usize::from);
+        self.throttle.admit(receive, &self.queues)
+    }
+
+    /// Returns the number of received messages.
+    fn receive(&mut self, queue: u64, batch_size: u16) -> usize {
+        let admitted = self.admit(queue, batch_size);
+        let messages = admitted.map_or(0, |admitted| admitted.batch_size.into());
         self.bytes(queue).records += messages * RECORD_BYTES;
         messages
     }
@@ -173,4 +176,57 @@ fn many_throttled_queues_wait_longer_until_they_are_gone() {
     scene.queues.0.retain(|queue, _| queue.0 == 0);
     scene.now += TRIAL_INTERVAL_MIN;
     assert_eq!(scene.receive(0, 100), 10);
+}
+
+#[test]
+fn receives_that_wait_for_a_slow_disk_reserve_their_room_until_they_end() {
+    const RECEIVES: usize = 100;
+    let mut scene = Scene::new();
+    let mut unapplied = Vec::new();
+    for _ in 0..RECEIVES {
+        unapplied.push(scene.admit(0, 1_000).expect("reservations reject nothing"));
+        scene.now += RECOUNT_INTERVAL;
+    }
+    let batch_sizes = unapplied.iter().map(|admitted| admitted.batch_size);
+    let messages: usize = batch_sizes.map(usize::from).sum();
+    assert!(messages <= ALLOWANCE_MESSAGES + 10 * RECEIVES, "{messages}");
+    assert_eq!(scene.receive(SECOND_TENANT, 1_000), 1_000);
+
+    drop(unapplied);
+    assert_eq!(scene.receive(0, 1_000), 1_000);
+}
+
+#[test]
+fn the_room_that_one_tenant_frees_does_not_enlarge_the_allowance_of_another() {
+    let mut scene = Scene::new();
+    scene.bytes(SECOND_TENANT).records = 5 * ALLOWANCE_BYTES;
+    scene.throttle = ReceiveThrottle::new(&scene.queues, scene.throttle.allowance);
+    scene.delete(SECOND_TENANT, 5 * ALLOWANCE_MESSAGES);
+    let held = scene.hoard(0);
+    assert!(held.abs_diff(ALLOWANCE_MESSAGES) <= 20, "{held}");
+}
+
+#[test]
+fn a_throttled_queue_waits_in_proportion_to_its_growth() {
+    let mut scene = Scene::new();
+    scene.hoard(1);
+    scene.now += TRIAL_INTERVAL_MIN;
+    assert_eq!(scene.receive(1, 100), 10);
+    scene.delete(1, 9);
+    scene.now += TRIAL_INTERVAL_MIN / 20;
+    assert_eq!(scene.receive(1, 100), 0);
+    scene.now += TRIAL_INTERVAL_MIN / 20;
+    assert_eq!(scene.receive(1, 100), 10);
+}
+
+#[test]
+fn large_receives_that_find_nothing_do_not_cause_rejections() {
+    let mut scene = Scene::new();
+    for queue in 0..100 {
+        scene.admit(queue, 1);
+    }
+    scene.bytes(0).records = 100 * RECORD_BYTES;
+    // The sends of another tenant use up the allowance of the partition.
+    scene.bytes(SECOND_TENANT).records = 2 * ALLOWANCE_BYTES;
+    assert!((0..100).all(|_| scene.admit(0, 1_000).is_some()));
 }
