@@ -88,7 +88,7 @@ pub use outbox::split_marks::SplitMarks;
 pub use outbox::statistics::{DeliveryCounts, StatisticsPage, SubscriptionStatus};
 pub use outbox::{Item, Outboxes};
 pub use partition::Partition;
-pub use partition::timers::DueTimers;
+pub use partition::timers::{DueTimers, DueTransfer};
 pub use partition::unreadable::BodyUse;
 pub use partition::waiting_copies::WaitingCopies;
 pub use replay::{ReplayItem, ReplayOrder, ReplayPage, ReplayProgress, ReplayState, ReplayStep};

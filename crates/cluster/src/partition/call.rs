@@ -10,6 +10,7 @@ use super::pending_deliveries::Contention;
 use super::reservations::Reservation;
 use super::unconfirmed_deliveries::UnconfirmedDeliveries;
 use crate::consumer::Consumer;
+use crate::limits::refusals::Shortage;
 
 /// A command that waits for the leader's task.
 pub struct Call {
@@ -155,4 +156,13 @@ pub enum SubmitError {
     /// The tenant has used its share of the memory for queue state. No effect.
     #[error("the tenant's share of limits.memory_bytes is exhausted")]
     MemoryFull,
+}
+
+impl From<Shortage> for SubmitError {
+    fn from(shortage: Shortage) -> Self {
+        match shortage {
+            Shortage::Disk => Self::DiskFull,
+            Shortage::Memory => Self::MemoryFull,
+        }
+    }
 }

@@ -8,6 +8,7 @@ mod descriptor_fetches;
 mod descriptor_pauses;
 mod entry_time;
 mod forced;
+mod growth;
 mod length_limits;
 mod memory;
 mod observations;
@@ -38,6 +39,7 @@ use tokio::time::Instant;
 use super::call::{Call, SubmitError, own_call};
 use super::cancelled_receives::CancelledReceives;
 use super::descriptor_waits::DescriptorWaits;
+use super::growth_limit::GrowthLimit;
 use super::handle::PartitionHandle;
 use super::holders::Holders;
 use super::long_polls::LongPolls;
@@ -148,6 +150,7 @@ pub struct LeaderTask {
     /// When memory is reported ahead of the next housekeeping.
     memory_report_at: Option<Instant>,
     throttles: ReceiveThrottles,
+    growth: GrowthLimit,
     /// When a group with a disk short of space gets its next entry.
     space_entry_at: Instant,
     /// When the remains of deleted queues are next looked for.
@@ -237,6 +240,7 @@ impl LeaderTask {
             housekeeping_at: Instant::now() + HOUSEKEEPING_INTERVAL,
             memory_report_at: None,
             throttles: ReceiveThrottles::default(),
+            growth: GrowthLimit::default(),
             space_entry_at: Instant::now(),
             sweep_at: Instant::now() + SWEEP_INTERVAL,
             advancing: BTreeSet::new(),
@@ -476,6 +480,7 @@ impl LeaderTask {
             self.housekeeping_at = now + until_tick(HOUSEKEEPING_INTERVAL);
             self.long_polls.remove_abandoned();
             self.forget_ended_shortages();
+            self.recount_growth();
             self.check_cut_off();
             self.advancing.clear();
             self.ask_for_awaited_turns();

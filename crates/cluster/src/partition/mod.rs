@@ -20,6 +20,7 @@ mod charges;
 mod descriptor_waits;
 mod expirations;
 mod full_queues;
+mod growth_limit;
 mod handle;
 mod held_time;
 mod holders;

@@ -46,6 +46,9 @@ const TRIAL_INTERVAL_MIN: Duration = Duration::from_secs(30);
 /// A tenant with many throttled queues gets one such batch in this time, so that its growth does not depend on their number.
 const TRIAL_INTERVAL_PER_QUEUE: Duration = Duration::from_secs(1);
 
+/// About the most records that one small batch adds: its receive also makes up to 100 dead letters.
+const RECEIVE_RECORDS_MAX: u32 = 100;
+
 /// Bytes of memory, of a queue, a tenant or a partition.
 #[derive(Clone, Copy, Default)]
 pub(super) struct StateBytes {
@@ -194,6 +197,16 @@ impl ReceiveThrottle {
         self.tenants.remove(&tenant);
     }
 
+    /// Lets one queue count from zero, and ends its wait.
+    pub fn forget_queue(&mut self, owner: TenantId, queue: QueueId) {
+        if let Some(tenant) = self.tenants.get_mut(&owner)
+            && let Some(active) = tenant.active_queues.remove(&queue)
+        {
+            tenant.used.records -= active.growth;
+            tenant.last_small_batches.remove(&queue);
+        }
+    }
+
     fn recount_if_due(&mut self, now: Instant, state: &impl Measure) {
         if self
             .counted_at
@@ -247,7 +260,6 @@ impl Tenant {
     /// Whether it is time for the next small batch of a throttled queue.
     fn take_small_batch(&mut self, receive: Receive, growth: usize) -> bool {
         let throttled_queues = u32::try_from(self.last_small_batches.len()).unwrap_or(u32::MAX);
-        let trial_interval = TRIAL_INTERVAL_MIN.max(TRIAL_INTERVAL_PER_QUEUE * throttled_queues);
         let is_due = self
             .last_small_batches
             .get(&receive.queue)
@@ -255,10 +267,12 @@ impl Tenant {
                 let new_records = growth
                     .saturating_sub(last.growth_before)
                     .div_ceil(RECORD_BYTES);
-                let messages = u16::try_from(new_records)
-                    .unwrap_or(u16::MAX)
-                    .min(SQS_BATCH_SIZE);
-                let interval = trial_interval / u32::from(SQS_BATCH_SIZE) * u32::from(messages);
+                let records = u32::try_from(new_records).unwrap_or(u32::MAX);
+                let batch_size = u32::from(SQS_BATCH_SIZE);
+                let of_queue = TRIAL_INTERVAL_MIN * records.min(batch_size);
+                let of_tenant =
+                    TRIAL_INTERVAL_PER_QUEUE * throttled_queues * records.min(RECEIVE_RECORDS_MAX);
+                let interval = of_queue.max(of_tenant) / batch_size;
                 receive.at - last.at >= interval.max(DRAIN_INTERVAL)
             });
         if is_due {

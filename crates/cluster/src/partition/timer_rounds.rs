@@ -10,6 +10,9 @@ use tokio::time::Instant;
 
 /// The pause after a round that left nothing due. It bounds the entries for timers that are due one after another.
 const PAUSE: Duration = Duration::from_millis(25);
+/// Many times as long as it takes to examine a paused queue.
+const REST_PER_PAUSED_QUEUE: Duration = Duration::from_micros(20);
+const REST_MAX: Duration = Duration::from_millis(250);
 /// When a round whose commands were lost counts as over.
 const ROUND_LIMIT: Duration = Duration::from_secs(1);
 /// A backlog gets one command for each such part of a commit's duration. A command takes about 1 ms, so a round delays
@@ -41,6 +44,15 @@ impl TimerRounds {
     pub fn start(&mut self, commands: usize, now: Instant) {
         (self.outstanding, self.has_more) = (commands, false);
         self.not_before = Some(now + if commands == 0 { PAUSE } else { ROUND_LIMIT });
+    }
+
+    /// Postpones the round after an empty one, because each round examines all paused queues again.
+    pub fn rest_after_scan(&mut self, paused_queues: usize) {
+        if self.outstanding == 0 {
+            let queues = u32::try_from(paused_queues).unwrap_or(u32::MAX);
+            let rest = REST_MAX.min(REST_PER_PAUSED_QUEUE * queues);
+            self.not_before = self.not_before.map(|at| at + rest);
+        }
     }
 
     /// Counts an applied command. A command that outlasts its round may be applied between rounds.

@@ -7,13 +7,15 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use hikyaku_admin_api::operations::{MoveMessages, MovedMessages};
-use hikyaku_cluster::OperateError;
+use hikyaku_cluster::{CallError, OperateError};
 use hikyaku_metadata::QueueRecord;
 use hikyaku_sqs::error::SqsError;
 
 use super::call::Call;
 use super::error::of_operation;
 use super::selection::{Match, batches, select};
+
+const NO_ROOM: &str = "memory or disk space is short, and a moved message takes more room: consume messages, and try again";
 
 pub(super) async fn move_selected(
     request: MoveMessages,
@@ -64,7 +66,21 @@ pub(super) async fn move_selected(
                 }
                 false => node.move_messages(queue, partition, chosen, target).await,
             };
-            for (message, is_moved) in batch.iter().zip(results.map_err(of_operation)?) {
+            let results = match results {
+                // An error would hide the messages that have moved.
+                Err(OperateError::Call(CallError::MemoryFull | CallError::DiskFull))
+                    if !moved.is_empty() =>
+                {
+                    left.extend(
+                        batch
+                            .iter()
+                            .map(|message| message.skipped(NO_ROOM.to_owned())),
+                    );
+                    continue;
+                }
+                results => results.map_err(of_operation)?,
+            };
+            for (message, is_moved) in batch.iter().zip(results) {
                 match is_moved {
                     true => moved.push(message.id()),
                     false => left.push(message.skipped(not_moved(message, request.force))),

@@ -18,6 +18,7 @@ mod harness;
 mod large_batches;
 mod limits;
 mod limits_across_partitions;
+mod memory_growth;
 mod memory_pressure;
 mod message_metrics;
 mod messages;

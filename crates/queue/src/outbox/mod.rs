@@ -232,10 +232,8 @@ impl Outboxes {
     /// The parts of [`Self::bytes`] by queue: items count for the queue that they wait for, and statistics for their topic.
     pub(crate) fn bytes_by_queue(&self) -> impl Iterator<Item = (QueueId, usize)> {
         let items = self.flows().map(|(flow, size)| {
-            (
-                flow.destination.queue,
-                size.messages as usize * size_of::<Item>(),
-            )
+            let item_bytes = size_of::<Item>() + usize::from(flow.is_forwarded()) * FORWARDED_BYTES;
+            (flow.destination.queue, size.messages as usize * item_bytes)
         });
         let topics = self.topics.iter();
         items.chain(topics.map(|(id, topic)| (*id, topic.subscriptions.len() * STATISTICS_BYTES)))

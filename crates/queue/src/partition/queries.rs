@@ -318,6 +318,12 @@ impl Partition {
         in_slice.sum::<usize>() + forwarded * (FORWARDED_BYTES / TRACKED_BYTES)
     }
 
+    /// The number of a queue's messages that are visible, in flight or briefly delayed. Scheduled messages do not count.
+    pub fn queued_messages(&self, queue: QueueId) -> u64 {
+        let all = self.slice(queue).into_iter().flat_map(Slice::by_priority);
+        all.map(Messages::len).sum()
+    }
+
     /// The number of a queue's messages that are dead letters, were moved, or were scheduled and have become due.
     pub fn transferred_messages(&self, queue: QueueId) -> u64 {
         let all = self.slice(queue).into_iter().flat_map(Slice::by_priority);

@@ -3,6 +3,7 @@
 //! A scheduled message that is due enters its own slice as a transfer, so it gets a new name and comes after all that is
 //! there.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::transfers::Arrival;
@@ -10,6 +11,7 @@ use super::{Partition, effects, without_effect};
 use crate::command::{Command, Operation};
 use crate::ids::QueueId;
 use crate::messages::scheduled::{Clock, Moment};
+use crate::options::OnExpiry;
 use crate::reply::{Outcome, Reply};
 use crate::slice::Slice;
 
@@ -23,6 +25,17 @@ pub struct DueTimers {
     pub ready: BTreeSet<QueueId>,
     /// The dead-letter queues whose descriptors the timers of further queues need first.
     pub awaited_targets: BTreeSet<QueueId>,
+}
+
+/// Messages that the timers of a queue would transfer.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DueTransfer {
+    /// The queue whose timers are due.
+    pub source: QueueId,
+    /// Whether a scheduled message would enter the source.
+    pub has_due_message: bool,
+    /// The queue that would get an expired message of the source.
+    pub dead_letter_queue: Option<QueueId>,
 }
 
 impl Partition {
@@ -58,8 +71,43 @@ impl Partition {
         due
     }
 
+    /// The transfers that timers would make at `now`, one for each source. The longest overdue come first.
+    pub fn due_transfers(&self, now: u64, day_offset_ms: i64) -> Vec<DueTransfer> {
+        let day_ms = now.saturating_add_signed(day_offset_ms);
+        let mut due = Vec::new();
+        for clock in [Clock::Log, Clock::Day] {
+            let time = Moment { now, day_ms }.on(clock);
+            let timers = self.agenda.timers[clock as usize].range(..=(time, QueueId(u64::MAX)));
+            due.extend(timers.map(|(at, queue)| (Reverse(time - at), *queue)));
+        }
+        due.sort_unstable();
+        let mut seen = BTreeSet::new();
+        due.into_iter()
+            .map(|(_, queue)| queue)
+            .filter(|queue| {
+                seen.insert(*queue) && self.dead_lettering(*queue, &Operation::RunTimers).is_ok()
+            })
+            .map(|source| DueTransfer {
+                source,
+                has_due_message: self.has_due_message(source, now, day_offset_ms),
+                dead_letter_queue: self.receiver_of_expired(source, now),
+            })
+            .filter(|transfer| transfer.has_due_message || transfer.dead_letter_queue.is_some())
+            .collect()
+    }
+
+    /// The dead-letter queue to which an expired message of a queue would move at `now`, if there is such a message.
+    fn receiver_of_expired(&self, queue: QueueId, now: u64) -> Option<QueueId> {
+        let slice = self.slice(queue)?;
+        let redrive = slice.descriptor.redrive.as_ref()?;
+        let mut messages = slice.by_priority();
+        let has_dead_letter = slice.options().on_expiry == Some(OnExpiry::DeadLetter)
+            && messages.any(|messages| messages.expiries().due(now).is_some());
+        has_dead_letter.then_some(redrive.target)
+    }
+
     /// Whether a scheduled message of a queue is due at `now`.
-    pub fn has_due_message(&self, queue: QueueId, now: u64, day_offset_ms: i64) -> bool {
+    fn has_due_message(&self, queue: QueueId, now: u64, day_offset_ms: i64) -> bool {
         let day_ms = now.saturating_add_signed(day_offset_ms);
         let scheduled = self.slice(queue).and_then(Slice::scheduled);
         scheduled.is_some_and(|scheduled| scheduled.due(Moment { now, day_ms }).is_some())

@@ -65,9 +65,13 @@ impl LeaderTask {
         {
             return self.refuse_send(call, shortage);
         }
+        if let Some(shortage) = self.shortage_for_move(&call) {
+            return call.refuse(shortage.into());
+        }
         if !call.bodies.is_empty() && self.raft.is_backlogged() {
             return call.refuse(DISK_BUSY);
         }
+        self.note_consumer(&call);
         self.mark_short_receivers(&mut call.command.operation);
         self.mark_full_queues(&mut call);
         match call.command.operation {
@@ -99,6 +103,10 @@ impl LeaderTask {
                     *max = 0;
                 }
                 self.enqueue(call);
+            }
+            Operation::Replay(ref step) if self.is_replay_paused(step) => {
+                let reply = Reply::BacklogFull(step.id);
+                call.answer(reply, self.now_ms());
             }
             Operation::ReadReplays => self.admit_read_replays(call),
             Operation::Turn(TurnCommand::Ask) => self.admit_ask(call),
@@ -299,7 +307,7 @@ impl LeaderTask {
     }
 
     /// What is too scarce for the messages of a call, if anything.
-    fn shortage(&self, call: &Call) -> Option<Shortage> {
+    fn shortage(&mut self, call: &Call) -> Option<Shortage> {
         if self.is_disk_full() {
             Some(Shortage::Disk)
         } else if self.is_out_of_memory_for(call.command.queue)
@@ -325,13 +333,14 @@ impl LeaderTask {
     }
 
     /// Whether a call moves outbox items to a queue with few messages. It must not wait for memory, which may be held by
-    /// those very items: consumers can free it only through the queue.
-    fn feeds_short_queue(&self, call: &Call) -> bool {
+    /// those very items: consumers can free it only through the queue. Many short queues together are bounded by their owner's growth.
+    fn feeds_short_queue(&mut self, call: &Call) -> bool {
         let counts =
             |machine: &PartitionMachine| machine.0.counts(call.command.queue, self.now_ms());
         let is_short = |it: Counts| it.visible + it.in_flight + it.delayed < SHORT_QUEUE_MESSAGES;
         matches!(call.command.operation, Operation::Deliver(_))
             && self.group.with_machine(counts).is_none_or(is_short)
+            && self.admit_growth(call.command.queue)
     }
 
     /// Whether a call fires ticks of a source whose earlier ticks are all delivered. It must not wait for memory either,
@@ -346,14 +355,10 @@ impl LeaderTask {
 
     fn refuse_send(&self, call: Call, shortage: Shortage) {
         self.view.refusals.count(shortage);
-        let error = match shortage {
-            Shortage::Disk => {
-                tracing::trace!(target: "rare_path", "send_rejected_for_full_disk");
-                SubmitError::DiskFull
-            }
-            Shortage::Memory => SubmitError::MemoryFull,
-        };
-        call.refuse(error);
+        if shortage == Shortage::Disk {
+            tracing::trace!(target: "rare_path", "send_rejected_for_full_disk");
+        }
+        call.refuse(shortage.into());
     }
 
     /// Whether the receive that is to be returned has been applied.

@@ -77,7 +77,7 @@ impl LeaderTask {
             self.group
                 .with_machine(|machine| waiting.reach(&machine.0, &flows, limit))
         };
-        route.overflow.is_at_length_limit = route.target.as_ref().is_ok_and(&mut is_full);
+        route.overflow.is_at_length_limit |= route.target.as_ref().is_ok_and(&mut is_full);
         route.overflow.is_dead_letter_queue_full |= route.dead_letter.as_ref().is_some_and(is_full);
     }
 }

@@ -33,6 +33,9 @@ impl LeaderTask {
         if self.memory.is_recount_urgent() {
             self.recount_memory();
         }
+        if self.growth.is_recount_urgent(state_bytes) {
+            self.recount_growth();
+        }
     }
 
     fn recount_memory(&mut self) {
@@ -51,7 +54,7 @@ impl LeaderTask {
         self.memory.budget().update_throttled(weight_of);
     }
 
-    fn by_tenant(&self, queues: Vec<(QueueId, usize)>) -> TenantBytes {
+    pub(super) fn by_tenant(&self, queues: Vec<(QueueId, usize)>) -> TenantBytes {
         let mut tenants = TenantBytes::new();
         for (queue, bytes) in queues {
             let owner = self.owner_of(queue);
@@ -69,22 +72,22 @@ impl LeaderTask {
     /// Whether this node or a follower has no memory for new messages of a queue. Internal queues are exempt: usage
     /// and audit records must not be lost, and they expire.
     pub(super) fn is_out_of_memory_for(&self, queue: QueueId) -> bool {
-        if !self.has_memory_pressure() {
-            return false;
-        }
-        let owner = self.owner_of(queue);
-        owner != TenantId::SYSTEM
-            && (self.memory.budget().throttles(owner)
-                || self.group.follower_throttles(owner.number()))
+        self.has_memory_pressure() && self.is_throttled_for_memory(self.owner_of(queue))
+    }
+
+    pub(super) fn is_throttled_for_memory(&self, tenant: TenantId) -> bool {
+        tenant != TenantId::SYSTEM
+            && (self.memory.budget().throttles(tenant)
+                || self.group.follower_throttles(tenant.number()))
     }
 
     /// Marks the copies for throttled tenants. Their backlogs count for them, and would otherwise take the memory of all.
     pub(super) fn mark_short_receivers(&self, operation: &mut Operation) {
-        let is_supported = || {
-            self.view
-                .catalogue
-                .formats()
-                .supports(Feature::FullSubscribers)
+        let supports = |feature| self.view.catalogue.formats().supports(feature);
+        let is_supported = || supports(Feature::FullSubscribers);
+        let is_paused = |target: &Target| {
+            let queue = target.destination.queue;
+            !self.growth.is_empty() && self.growth.pauses_copies(self.owner_of(queue), queue)
         };
         let mark = |target: &Result<Target, Failure>,
                     dead_letter: Option<Target>,
@@ -92,6 +95,9 @@ impl LeaderTask {
             let receiver = target.as_ref().ok().copied().or(dead_letter);
             overflow.is_memory_short = receiver
                 .is_some_and(|receiver| self.is_out_of_memory_for(receiver.destination.queue));
+            overflow.is_at_length_limit |=
+                target.as_ref().is_ok_and(is_paused) && supports(Feature::LengthLimits);
+            overflow.is_dead_letter_queue_full |= dead_letter.as_ref().is_some_and(is_paused);
         };
         match operation {
             Operation::Publish(publish) if self.has_memory_pressure() && is_supported() => {

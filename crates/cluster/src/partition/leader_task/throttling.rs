@@ -63,7 +63,7 @@ impl LeaderTask {
     /// the receive's batch.
     pub(super) fn throttle_receive(&mut self, call: &mut Call) -> Result<(), SubmitError> {
         let queue = call.command.queue;
-        if self.is_out_of_memory_for(queue) && !self.fit_receive(call, Shortage::Memory) {
+        if self.is_out_of_memory_for(queue) && !self.fit_into_memory(call) {
             return Err(SubmitError::MemoryFull);
         }
         if self.is_disk_full() && !self.fit_receive(call, Shortage::Disk) {
@@ -77,6 +77,25 @@ impl LeaderTask {
             return Err(SubmitError::DiskFull);
         }
         Ok(())
+    }
+
+    /// A receive with an attempt id is also paced, because a queue keeps many attempts before they count as its growth.
+    fn fit_into_memory(&mut self, call: &mut Call) -> bool {
+        let Operation::Receive {
+            attempt_id: Some(_),
+            ..
+        } = call.command.operation
+        else {
+            return self.fit_receive(call, Shortage::Memory);
+        };
+        let owner = self.owner_of(call.command.queue);
+        let now = Instant::now();
+        let is_admitted =
+            !self.growth.pauses_attempts(owner, now) && self.fit_receive(call, Shortage::Memory);
+        if is_admitted {
+            self.growth.note_attempt(owner, now);
+        }
+        is_admitted
     }
 
     /// Whether the throttle for a shortage admits a receive.
@@ -121,7 +140,7 @@ impl LeaderTask {
     }
 
     /// By how much the partition may grow during a shortage.
-    fn allowance(&self, shortage: Shortage) -> StateBytes {
+    pub(super) fn allowance(&self, shortage: Shortage) -> StateBytes {
         let partitions = self.view.router.routes().len().max(1);
         match shortage {
             Shortage::Memory => {

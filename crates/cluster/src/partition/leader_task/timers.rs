@@ -64,6 +64,7 @@ impl LeaderTask {
             .commands_for(due.ready.len(), self.pacing.commit_time());
         let commands = wanted.min(self.free_places());
         self.timers.start(commands, now);
+        self.timers.rest_after_scan(paused.len());
         for &queue in due.ready.iter().cycle().take(commands) {
             self.enqueue(own_call(self.own_command(queue, Operation::RunTimers)));
         }

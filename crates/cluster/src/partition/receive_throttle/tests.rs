@@ -179,6 +179,22 @@ fn many_throttled_queues_wait_longer_until_they_are_gone() {
 }
 
 #[test]
+fn many_throttled_queues_wait_for_each_dead_letter_of_a_small_batch() {
+    const QUEUES: u32 = 100;
+    let mut scene = Scene::new();
+    for queue in 0..QUEUES {
+        scene.hoard(queue.into());
+    }
+    // The last small batch has added 10 records itself.
+    scene.bytes(0).records += 90 * RECORD_BYTES;
+
+    scene.now += 9 * QUEUES * TRIAL_INTERVAL_PER_QUEUE;
+    assert_eq!(scene.receive(0, 10), 0);
+    scene.now += QUEUES * TRIAL_INTERVAL_PER_QUEUE;
+    assert_eq!(scene.receive(0, 10), 10);
+}
+
+#[test]
 fn receives_that_wait_for_a_slow_disk_reserve_their_room_until_they_end() {
     const RECEIVES: usize = 100;
     let mut scene = Scene::new();
