@@ -23,4 +23,5 @@ mod removed_replay;
 mod revocations;
 mod schedules;
 mod selection;
+mod stalled_outboxes;
 mod unfinished;

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use hikyaku_metadata::{QueueRecord, Records};
+use hikyaku_proto::admin as wire;
 use hikyaku_queue::{Destination, Partition, PartitionId, Purpose, QueueId, QueueKind};
 
 use super::changed_spreads::changed_queues;
@@ -20,6 +21,9 @@ use crate::manifest::SectionKind;
 /// The pause before an outbox is read again, and the most pauses of one wait in which no item leaves. A relay needs one.
 const PAUSE: Duration = Duration::from_millis(500);
 const PAUSES_MAX: usize = 30;
+
+/// The pauses that each partition still gets after a stalled outbox has used up the others.
+const PARTITION_PAUSES_MIN: usize = 4;
 
 /// How often the queues are read again. A message is missed only if it is forwarded again during every round.
 const ROUNDS: usize = 2;
@@ -119,18 +123,33 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             else {
                 continue;
             };
-            let known = self.forwarded_through.entry(source).or_default();
-            let after = std::mem::replace(known, later.outboxes().last_number());
-            let stalled = || {
-                let destinations = later.outboxes().ends().map(|(to, ..)| to);
-                destinations.flat_map(|to| messages::forwarded_items(&later, to, after))
-            };
-            let names = stalled().map(|message| message.name).collect();
+            let stalled = self.take_stalled(&later, &awaited);
+            let names = stalled.iter().map(|message| message.name).collect();
             let bodies = self.store_bodies(&later, names).await?;
-            self.late_outboxes
-                .push((source, stalled().collect(), bodies));
+            self.late_outboxes.push((source, stalled, bodies));
         }
         Ok(())
+    }
+
+    /// The forwarded messages that are not copied yet, of the outboxes that still have an awaited item.
+    /// The messages of the other outboxes are about to arrive, and would be saved twice.
+    fn take_stalled(
+        &mut self,
+        state: &Partition,
+        awaited: &[(Destination, u64)],
+    ) -> Vec<wire::SavedMessage> {
+        let source = state.id();
+        let first_stage = self.forwarded_through.get(&source.0).copied().unwrap_or(0);
+        let mut stalled = Vec::new();
+        for (to, last) in awaited {
+            if first_number(state, *to).is_some_and(|first| first <= *last) {
+                let through = state.outboxes().last_number();
+                let after = self.stalled_through.insert((*to, source), through);
+                let after = after.unwrap_or(first_stage);
+                stalled.extend(messages::forwarded_items(state, *to, after));
+            }
+        }
+        stalled
     }
 
     /// Waits until each outbox has lost its items up to a number. Returns the partition's state if they stall.
@@ -141,6 +160,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         pauses: &mut usize,
     ) -> Result<Option<Partition>> {
         let mut firsts_before = None;
+        *pauses = (*pauses).min(PAUSES_MAX - PARTITION_PAUSES_MIN);
         while !awaited.is_empty()
             && let Some(state) = self.state(source.0, true).await?
         {

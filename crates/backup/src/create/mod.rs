@@ -89,8 +89,10 @@ struct Run<'a, 'b, 'c, C> {
     later_sections: Vec<(u64, Section)>,
     /// The log index of each partition's latest copy.
     copied_at: BTreeMap<PartitionId, u64>,
-    /// The highest item number of each partition up to which forwarded messages are copied from its outboxes.
+    /// The highest item number of each partition up to which the first stage has copied its outboxes.
     forwarded_through: BTreeMap<u32, u64>,
+    /// The same for each outbox that has stalled since then.
+    stalled_through: BTreeMap<(Destination, PartitionId), u64>,
     /// Forwarded messages that stalled after the first stage, by partition.
     late_outboxes: Vec<(u32, Vec<wire::SavedMessage>, StoredBodies)>,
 }
@@ -180,6 +182,7 @@ pub async fn create(
             later_sections: Vec::new(),
             copied_at: BTreeMap::new(),
             forwarded_through: BTreeMap::new(),
+            stalled_through: BTreeMap::new(),
             late_outboxes: Vec::new(),
         };
         let mut created = run.run().await?;
@@ -242,6 +245,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         self.split_floors.clear();
         self.later_sections.clear();
         self.forwarded_through.clear();
+        self.stalled_through.clear();
         self.late_outboxes.clear();
     }
 

@@ -94,7 +94,7 @@ impl MemoryBudget {
     }
 
     /// Whether only the reserve of small tenants is left.
-    pub fn is_at_reserve(&self) -> bool {
+    fn is_at_reserve(&self) -> bool {
         self.total_bytes() > self.budget_bytes / 16 * 15
     }
 

@@ -64,7 +64,8 @@ pub(super) struct Recount {
 pub(super) struct Receiver {
     pub owner: TenantId,
     pub queue: QueueId,
-    pub is_empty: bool,
+    /// Whether the queue has got rid of all the messages that it can before the batch.
+    pub is_drained: bool,
     pub has_long_poll: bool,
 }
 
@@ -156,7 +157,7 @@ impl GrowthLimit {
         let Some(tenant) = tenant.filter(|tenant| tenant.is_beyond_share) else {
             return true;
         };
-        if !receiver.is_empty {
+        if !receiver.is_drained {
             return false;
         }
         let has_consumer =
@@ -170,6 +171,10 @@ impl GrowthLimit {
             refilled.push_back(receiver.queue);
         }
         refilled.contains(&receiver.queue)
+    }
+
+    pub fn is_beyond_share(&self, tenant: TenantId) -> bool {
+        self.beyond_share(tenant).is_some()
     }
 
     /// Whether no further copies for a queue may enter the outboxes.

@@ -21,6 +21,7 @@ use hikyaku_queue::{QueueId, SQS_BATCH_SIZE};
 use tokio::time::Instant;
 
 use super::reservations::{Reservation, ReservedBytes};
+use crate::limits::refusals::Shortage;
 
 /// The queues of a tenant that is beyond its share divide this part of the share, so that its healthy queues continue.
 const QUEUE_SHARES_DIVISOR: usize = 4;
@@ -86,6 +87,15 @@ pub(super) struct ReceiveThrottles {
     pub memory: Option<ReceiveThrottle>,
     pub disk: Option<ReceiveThrottle>,
     pub has_logged_full_disk: bool,
+}
+
+impl ReceiveThrottles {
+    pub fn of(&mut self, shortage: Shortage) -> &mut Option<ReceiveThrottle> {
+        match shortage {
+            Shortage::Memory => &mut self.memory,
+            Shortage::Disk => &mut self.disk,
+        }
+    }
 }
 
 /// The receives of one partition since a shortage began.

@@ -405,7 +405,8 @@ async fn dead_letters_reach_their_queue_on_a_node_that_is_out_of_memory() {
     let server = TestServer::start_as(setup).await;
     server.node.finalize(false).await.unwrap();
     let mut client = server.client().await;
-    let dead = client.create(DEAD, json!({ "FifoQueue": "true" })).await;
+    let large_batches = json!({ "FifoQueue": "true", "Hikyaku.MaximumBatchSize": "500" });
+    let dead = client.create(DEAD, large_batches).await;
     let policy = json!({ "deadLetterTargetArn": format!("arn:aws:sqs:us-east-1:000000000000:{DEAD}"), "maxReceiveCount": 1 });
     let attributes = json!({
         "FifoQueue": "true", "RedrivePolicy": policy.to_string(), "Hikyaku.MaximumBatchSize": "500", "Hikyaku.DeduplicationSeconds": "1",
@@ -443,13 +444,28 @@ async fn dead_letters_reach_their_queue_on_a_node_that_is_out_of_memory() {
         counts.push(number.unwrap().parse::<usize>().unwrap());
     }
     assert!(counts[1] > 3_000, "{counts:?}");
-    assert_eq!(counts[0] + counts[1], messages, "none waits in an outbox");
     let send = json!({ "QueueUrl": url, "MessageBody": "x", "MessageGroupId": "g", "MessageDeduplicationId": "last" });
     let rejected = client.ask("SendMessage", send).await;
     assert!(
         rejected.body.contains("limits.memory_bytes"),
         "{rejected:?}"
     );
+
+    // Beyond their tenant's share of the growth, dead letters wait for the consumer of their queue.
+    let mut consumed = 0;
+    for _ in 0..100 {
+        let receive = json!({ "QueueUrl": dead, "MaxNumberOfMessages": 500 });
+        if let Value::Array(received) = &client.act("ReceiveMessage", receive).await["Messages"] {
+            let entries = received.iter().enumerate().map(|(id, message)| {
+                json!({ "Id": id.to_string(), "ReceiptHandle": message["ReceiptHandle"] })
+            });
+            let batch = json!({ "QueueUrl": dead, "Entries": Vec::from_iter(entries) });
+            client.act("DeleteMessageBatch", batch).await;
+            consumed += received.len();
+        }
+        sleep(Duration::from_secs(1)).await;
+    }
+    assert_eq!(counts[0] + consumed, messages, "none waits in an outbox");
 }
 
 #[tokio::test(crate = "seeded", start_paused = true)]

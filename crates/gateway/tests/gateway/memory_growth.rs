@@ -1,5 +1,7 @@
 //! Bob is throttled for memory, and some work for him continues. His state grows only a little, and he loses no message.
 
+mod forwarded;
+
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
@@ -36,10 +38,12 @@ const ROUNDS_MAX: usize = 1_000;
 enum Groups {
     None,
     One,
+    /// Enough that each partition of a queue gets several.
+    Few,
     Distinct,
 }
 
-/// A node with a small budget, and with one partition, because each partition has its own allowance.
+/// A node with a small budget.
 struct Scene {
     fixture: Fixture,
     /// Bob's queues.
@@ -50,7 +54,12 @@ struct Scene {
 }
 
 impl Scene {
+    /// With one partition, because each partition has its own allowance.
     async fn start() -> Self {
+        Self::with_partitions(1).await
+    }
+
+    async fn with_partitions(partitions: u32) -> Self {
         let setup = Setup {
             access: keys_of(&[ALICE, BOB]).with_sealing_keys(sealing(1)),
             ..Setup::default()
@@ -59,7 +68,7 @@ impl Scene {
         builder.log = LogConfig::default();
         builder.clock = Arc::clone(&setup.clock);
         builder.settings.memory_bytes = BUDGET;
-        builder.settings.partitions = 1;
+        builder.settings.partitions = partitions;
         let node = builder.start().await;
         until("the node is ready", || node.is_ready()).await;
         let server = TestServer::in_front_of(node, setup);
@@ -121,15 +130,28 @@ impl Scene {
 
     /// Sends messages with new bodies, and returns the bodies.
     async fn send_batch(&mut self, queue: &str, groups: Groups) -> Vec<String> {
+        self.send_batch_with(queue, groups, &json!({})).await
+    }
+
+    /// Each entry of the batch also has the `members`.
+    async fn send_batch_with(
+        &mut self,
+        queue: &str,
+        groups: Groups,
+        members: &Value,
+    ) -> Vec<String> {
         self.batches_sent += 1;
         let bodies: Vec<String> = (0..BATCH)
             .map(|position| format!("{}-{position}", self.batches_sent))
             .collect();
-        let entries = bodies.iter().map(|body| {
-            let mut entry = json!({ "Id": body, "MessageBody": body });
+        let entries = bodies.iter().enumerate().map(|(position, body)| {
+            let mut entry = members.clone();
+            entry["Id"] = json!(body);
+            entry["MessageBody"] = json!(body);
             let group = match groups {
                 Groups::None => return entry,
                 Groups::One => json!("all"),
+                Groups::Few => json!((position / 5).to_string()),
                 Groups::Distinct => json!(body),
             };
             entry["MessageGroupId"] = group;

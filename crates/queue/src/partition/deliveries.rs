@@ -37,6 +37,19 @@ fn outbox_of(queue: QueueId, split: Split) -> Destination {
 }
 
 impl Partition {
+    /// Whether a command is a delivery of which the queue has already taken every item.
+    pub fn has_taken_delivery(&self, command: &Command) -> bool {
+        let Operation::Deliver(deliver) = &command.operation else {
+            return false;
+        };
+        self.slice(command.queue)
+            .filter(|slice| slice.descriptor.version >= command.descriptor_version)
+            .is_some_and(|slice| {
+                let checked = self.check_delivery(command, deliver, slice);
+                matches!(checked, Err(Reply::Delivered { .. }))
+            })
+    }
+
     /// The reply to a delivery of which the queue has room for nothing.
     ///
     /// The relay repeats such a delivery for as long as the queue is full. A leader therefore responds without a log entry,

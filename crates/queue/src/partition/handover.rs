@@ -18,9 +18,6 @@ use crate::slice::deduplication::GroupedId;
 use crate::slice::fifo::Fifo;
 use crate::slice::fifo::generations::Arrived;
 
-/// More than a relay delivers between two trims, so that only a stall reaches it.
-const FORWARDED_BACKLOG_MAX: u64 = 4_000;
-
 impl Partition {
     /// The response to a query at `now`; `None` until the slice has the descriptor that the command names.
     pub fn query_handover(
@@ -85,15 +82,23 @@ impl Partition {
             .then_some(descriptor)
     }
 
-    /// Whether so many redriven messages of a dead-letter queue wait in outboxes that its move task should pause.
-    pub fn is_redrive_backlogged(&self, queue: QueueId) -> bool {
+    /// The most forwarded messages that wait in outboxes for any one target of a dead-letter queue's move task.
+    pub fn redrive_backlog(&self, queue: QueueId) -> u64 {
         let order = self
             .descriptor(queue)
             .and_then(|descriptor| descriptor.move_order.as_ref());
-        let mut targets = order
+        let targets = order
             .into_iter()
             .flat_map(|order| order.destination.iter().chain(order.sources.values()));
-        targets.any(|target| self.outboxes.forwarded_to(*target) >= FORWARDED_BACKLOG_MAX)
+        targets
+            .map(|target| self.forwarded_messages(*target))
+            .max()
+            .unwrap_or(0)
+    }
+
+    /// The number of messages that wait in outboxes to be forwarded to a queue.
+    pub fn forwarded_messages(&self, queue: QueueId) -> u64 {
+        self.outboxes.forwarded_to(queue)
     }
 
     /// What this partition has taken of an outbox of `source`.

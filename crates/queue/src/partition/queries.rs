@@ -314,8 +314,25 @@ impl Partition {
                 fifo.tracked().len() + fifo.transferred().len() + fifo.attempts.surplus()
             }
         });
-        let forwarded = self.outboxes.forwarded_to(queue) as usize;
-        in_slice.sum::<usize>() + forwarded * (FORWARDED_BYTES / TRACKED_BYTES)
+        in_slice.sum::<usize>() + self.forwarded_records(queue)
+    }
+
+    /// The part of [`Partition::receive_records`] for the messages that wait in outboxes.
+    pub fn forwarded_records(&self, queue: QueueId) -> usize {
+        self.outboxes.forwarded_to(queue) as usize * (FORWARDED_BYTES / TRACKED_BYTES)
+    }
+
+    /// The part of [`Partition::receive_records`] that receives from the queue itself have added.
+    pub fn received_records(&self, queue: QueueId) -> usize {
+        let all = self.slice(queue).into_iter().flat_map(Slice::by_priority);
+        all.map(|messages| match messages {
+            Messages::Standard(standard) => {
+                let tracked = standard.tracked().len();
+                tracked.saturating_sub(messages.transferred().len())
+            }
+            Messages::Fifo(fifo) => fifo.tracked().len() + fifo.attempts.surplus(),
+        })
+        .sum()
     }
 
     /// The number of a queue's messages that are visible, in flight or briefly delayed. Scheduled messages do not count.

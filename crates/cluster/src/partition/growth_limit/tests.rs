@@ -39,7 +39,7 @@ fn empty_and_polled(queue: QueueId) -> Receiver {
     Receiver {
         owner: OWNER,
         queue,
-        is_empty: true,
+        is_drained: true,
         has_long_poll: true,
     }
 }
@@ -69,7 +69,7 @@ fn growth_between_two_shortages_does_not_count() {
 #[test]
 fn only_an_empty_queue_is_refilled() {
     let not_empty = Receiver {
-        is_empty: false,
+        is_drained: false,
         ..empty_and_polled(QUEUE)
     };
     assert!(!limit_after(grown()).admit_batch(not_empty));

@@ -2,8 +2,7 @@
 
 use hikyaku_metadata::TenantId;
 use hikyaku_queue::{
-    Counts, FormatLevel, Operation, QueueId, QueueKind, Reply, SendMessage, TurnCommand,
-    batch_weight,
+    FormatLevel, Operation, QueueId, QueueKind, Reply, SendMessage, TurnCommand, batch_weight,
 };
 use tokio::time::Instant;
 
@@ -63,6 +62,11 @@ impl LeaderTask {
             && let Some(shortage) = self.shortage(&call)
             && !self.has_answer(&call)
         {
+            // A relay repeats all parts of a batch until each of their partitions has accepted its part in the same attempt.
+            let is_taken = |machine: &PartitionMachine| machine.0.has_taken_delivery(&call.command);
+            if self.group.with_machine(is_taken) {
+                return call.answer(Reply::Delivered { inserted: 0 }, self.now_ms());
+            }
             return self.refuse_send(call, shortage);
         }
         if let Some(shortage) = self.shortage_for_move(&call) {
@@ -95,11 +99,7 @@ impl LeaderTask {
             }
             Operation::MoveBack { ref mut max, .. } => {
                 let queue = call.command.queue;
-                if self
-                    .group
-                    .with_machine(|machine| machine.0.is_redrive_backlogged(queue))
-                    || self.is_move_paused(queue)
-                {
+                if self.is_move_backlogged(queue) || self.is_move_paused(queue) {
                     *max = 0;
                 }
                 self.enqueue(call);
@@ -311,8 +311,7 @@ impl LeaderTask {
         if self.is_disk_full() {
             Some(Shortage::Disk)
         } else if self.is_out_of_memory_for(call.command.queue)
-            && !self.moves_within_memory(call)
-            && !self.feeds_short_queue(call)
+            && !self.relieves_outbox(call)
             && !self.fires_without_backlog(call)
         {
             Some(Shortage::Memory)
@@ -321,26 +320,24 @@ impl LeaderTask {
         }
     }
 
-    /// Whether a call brings only forwarded messages that need not wait for memory. The outbox needs more of it than the
-    /// queue does, so the move frees memory on a node with both. From another node, it must leave the reserve of small tenants.
-    fn moves_within_memory(&self, call: &Call) -> bool {
+    /// Whether a call moves outbox items to a queue although memory is short. Those very items may hold the memory, and
+    /// consumers can free it only through the queue. A forwarded message also needs less memory in the queue than in the outbox.
+    ///
+    /// The growth of the queue's owner bounds these calls. A rejected item stays in its outbox, and so holds back its source.
+    fn relieves_outbox(&mut self, call: &Call) -> bool {
         let Operation::Deliver(deliver) = &call.command.operation else {
             return false;
         };
-        let has_outbox = || self.view.router.partition(deliver.source).is_some();
-        deliver.pasts.len() == deliver.messages.len()
-            && (!self.memory.budget().is_at_reserve() || has_outbox())
+        let queue = call.command.queue;
+        let is_forwarded = deliver.pasts.len() == deliver.messages.len();
+        (is_forwarded || self.is_short(queue)) && self.admit_outbox_items(queue)
     }
 
-    /// Whether a call moves outbox items to a queue with few messages. It must not wait for memory, which may be held by
-    /// those very items: consumers can free it only through the queue. Many short queues together are bounded by their owner's growth.
-    fn feeds_short_queue(&mut self, call: &Call) -> bool {
-        let counts =
-            |machine: &PartitionMachine| machine.0.counts(call.command.queue, self.now_ms());
-        let is_short = |it: Counts| it.visible + it.in_flight + it.delayed < SHORT_QUEUE_MESSAGES;
-        matches!(call.command.operation, Operation::Deliver(_))
-            && self.group.with_machine(counts).is_none_or(is_short)
-            && self.admit_growth(call.command.queue)
+    fn is_short(&self, queue: QueueId) -> bool {
+        let counts = |machine: &PartitionMachine| machine.0.counts(queue, self.now_ms());
+        self.group.with_machine(counts).is_none_or(|counts| {
+            counts.visible + counts.in_flight + counts.delayed < SHORT_QUEUE_MESSAGES
+        })
     }
 
     /// Whether a call fires ticks of a source whose earlier ticks are all delivered. It must not wait for memory either,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hikyaku_metadata::TenantId;
-use hikyaku_queue::{Operation, QueueId};
+use hikyaku_queue::{Operation, Partition, QueueId};
 use tokio::time::Instant;
 
 use super::LeaderTask;
@@ -11,26 +11,32 @@ use crate::limits::refusals::Shortage;
 use crate::partition::call::Call;
 use crate::partition::growth_limit::{Holdings, Receiver, Recount};
 
-/// The allowance for all growth is this multiple of the allowance for receives, which it includes.
-const ALLOWANCE_FACTOR: usize = 2;
-
 impl LeaderTask {
     pub(super) fn recount_growth(&mut self) {
         let shortage = self.current_shortage().filter(|_| self.serving);
-        let allowance = self.allowance(shortage.unwrap_or(Shortage::Memory));
         let recount = Recount {
             at: Instant::now(),
             state_bytes: self.group.with_machine(|machine| machine.0.state_bytes()),
-            allowance_bytes: ALLOWANCE_FACTOR * allowance.records,
+            allowance_bytes: self.growth_allowance_bytes(shortage.unwrap_or(Shortage::Memory)),
             holdings: shortage
                 .map(|shortage| self.holdings_without_room(shortage))
                 .unwrap_or_default(),
         };
-        let is_empty = |queue| {
+        let is_queue_empty = |queue| {
             self.group
-                .with_machine(|machine| machine.0.queued_messages(queue) == 0)
+                .with_machine(|machine| is_empty(&machine.0, queue))
         };
-        self.growth.update(recount, is_empty);
+        self.growth.update(recount, is_queue_empty);
+    }
+
+    /// The allowance for all growth, which includes the growth by receives.
+    fn growth_allowance_bytes(&self, shortage: Shortage) -> usize {
+        let for_receives = self.allowance(shortage).records;
+        match shortage {
+            Shortage::Memory => 2 * for_receives,
+            // Receives can add their whole allowance after the last batch, and the next checkpoint must still fit on the disk.
+            Shortage::Disk => for_receives / 2,
+        }
     }
 
     /// Records that the queue of a receive has a consumer.
@@ -42,38 +48,43 @@ impl LeaderTask {
         }
     }
 
-    /// Whether the growth of a queue's owner allows a batch of messages to enter the queue now.
+    /// Whether the growth of a queue's owner allows a batch of messages to enter the queue, or an outbox for the queue.
     pub(super) fn admit_growth(&mut self, queue: QueueId) -> bool {
-        let receiver = self.receiver(queue);
-        let is_admitted = self.growth.admit_batch(receiver);
-        if is_admitted {
-            // The queue's consumers do not cause this growth, and must stay able to remove it.
-            let throttles = [&mut self.throttles.memory, &mut self.throttles.disk];
-            for throttle in throttles.into_iter().flatten() {
-                throttle.forget_queue(receiver.owner, queue);
-            }
-        }
-        is_admitted
+        let is_drained = self
+            .group
+            .with_machine(|machine| is_empty(&machine.0, queue));
+        self.admit_for_consumers(self.receiver(queue, is_drained))
+    }
+
+    /// The same for a batch from an outbox. The batch may be among the messages that wait in this partition's own outboxes,
+    /// so those messages must not keep the batch out.
+    pub(super) fn admit_outbox_items(&mut self, queue: QueueId) -> bool {
+        let is_drained = self
+            .group
+            .with_machine(|machine| machine.0.queued_messages(queue) == 0);
+        self.admit_for_consumers(self.receiver(queue, is_drained))
     }
 
     /// The same for a queue that messages also leave with that batch. It may have no other way to become empty.
     /// Its receives stay throttled, because it may hold messages that were received and not deleted.
     pub(super) fn admit_exchange(&mut self, queue: QueueId) -> bool {
-        self.growth.admit_batch(Receiver {
-            is_empty: true,
-            ..self.receiver(queue)
-        })
+        self.growth.admit_batch(self.receiver(queue, true))
     }
 
-    fn receiver(&self, queue: QueueId) -> Receiver {
-        // The transferred messages include those that are on their way to the queue in another partition.
-        let is_empty = self.group.with_machine(|machine| {
-            machine.0.queued_messages(queue) == 0 && machine.0.transferred_messages(queue) == 0
-        });
+    /// A queue's consumers do not cause the growth by a batch, and must stay able to remove it.
+    fn admit_for_consumers(&mut self, receiver: Receiver) -> bool {
+        let is_admitted = self.growth.admit_batch(receiver);
+        if is_admitted {
+            self.renew_receive_allowances(receiver.owner, receiver.queue);
+        }
+        is_admitted
+    }
+
+    fn receiver(&self, queue: QueueId, is_drained: bool) -> Receiver {
         Receiver {
             owner: self.owner_of(queue),
             queue,
-            is_empty,
+            is_drained,
             has_long_poll: self.long_polls.has_queue(queue),
         }
     }
@@ -110,4 +121,9 @@ impl LeaderTask {
         }
         tenants
     }
+}
+
+/// Whether a queue has no message in a partition, and none that waits there to be forwarded to the queue.
+fn is_empty(partition: &Partition, queue: QueueId) -> bool {
+    partition.queued_messages(queue) == 0 && partition.forwarded_messages(queue) == 0
 }

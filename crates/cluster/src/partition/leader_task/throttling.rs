@@ -30,6 +30,9 @@ const MEMORY_RESPONSES_DIVISOR: usize = 32;
 const MEMORY_RECORD_BYTES_MIN: usize = 100 * RECORD_BYTES;
 const MEMORY_RESPONSE_BYTES_MIN: usize = 1 << 20;
 
+/// A batch renews the allowance of a queue only while receives hold at most this part of the allowance in the queue.
+const RENEWAL_DIVISOR: usize = 4;
+
 impl LeaderTask {
     /// Whether this node has no space for new messages, or no majority of the replicas has.
     pub(super) fn is_disk_full(&self) -> bool {
@@ -57,6 +60,34 @@ impl LeaderTask {
         if let Some(throttle) = &mut self.throttles.memory {
             throttle.forget(owner);
         }
+    }
+
+    /// Lets a queue that gets a batch count from zero, unless its growth is the work of receives. Those are the messages that
+    /// are received and not deleted, and the dead letters that wait in an outbox.
+    pub(super) fn renew_receive_allowances(&mut self, owner: TenantId, queue: QueueId) {
+        let (received, forwarded) = self.group.with_machine(|machine| {
+            (
+                machine.0.received_records(queue),
+                machine.0.forwarded_records(queue),
+            )
+        });
+        let may_be_dead_letters = forwarded > 0 && self.is_dead_letter_queue(queue);
+        let held_records = received + if may_be_dead_letters { forwarded } else { 0 };
+        for shortage in [Shortage::Memory, Shortage::Disk] {
+            let held_bytes_max = self.allowance(shortage).records / RENEWAL_DIVISOR;
+            if held_records * RECORD_BYTES <= held_bytes_max
+                && let Some(throttle) = self.throttles.of(shortage)
+            {
+                throttle.forget_queue(owner, queue);
+            }
+        }
+    }
+
+    fn is_dead_letter_queue(&self, queue: QueueId) -> bool {
+        let catalogue = &self.view.catalogue;
+        catalogue
+            .get(queue)
+            .is_some_and(|record| !catalogue.dead_letter_sources(&record, None, 1).is_empty())
     }
 
     /// Fails if memory or disk space is too short for the messages that a receive would take. May reduce the size of
@@ -114,10 +145,7 @@ impl LeaderTask {
             at: Instant::now(),
         };
         let allowance = self.allowance(shortage);
-        let throttle = match shortage {
-            Shortage::Memory => &mut self.throttles.memory,
-            Shortage::Disk => &mut self.throttles.disk,
-        };
+        let throttle = self.throttles.of(shortage);
         let admitted = self.group.with_machine(|machine| {
             let state = State {
                 partition: &machine.0,

@@ -17,6 +17,9 @@ use crate::partition::call::Call;
 /// tenant's growth by that many commands.
 const ROUND_QUEUES_WITHOUT_ROOM: usize = 16;
 
+/// More than a relay delivers between two trims, so that only a stall reaches it.
+const FORWARDED_BACKLOG_MAX: u64 = 4_000;
+
 impl LeaderTask {
     /// The queues whose timers are due, but wait until consumers have taken the messages that were transferred earlier.
     pub(super) fn paused_timers(&mut self, time: EntryTime) -> BTreeSet<QueueId> {
@@ -61,6 +64,15 @@ impl LeaderTask {
             }
     }
 
+    /// Whether the move task of a queue waits until its earlier messages have left the outboxes, where they take the most room.
+    pub(super) fn is_move_backlogged(&self, queue: QueueId) -> bool {
+        let backlog = self
+            .group
+            .with_machine(|machine| machine.0.redrive_backlog(queue));
+        backlog >= FORWARDED_BACKLOG_MAX
+            || (backlog > 0 && self.growth.is_beyond_share(self.owner_of(queue)))
+    }
+
     /// Whether the move task of a queue waits. A task without a destination moves only dead letters.
     pub(super) fn is_move_paused(&mut self, queue: QueueId) -> bool {
         if !self.lacks_room_for(queue) {
@@ -92,10 +104,16 @@ impl LeaderTask {
             .group
             .with_machine(|machine| machine.0.counts_for_polls(source, self.now_ms()));
         let may_have_scheduled = counts.is_some_and(|counts| counts.delayed > 0);
-        let is_admitted = self.has_answer(call)
-            || (self.direct_messages(source) == 0 && !may_have_scheduled)
-            || self.admit_growth(target);
+        let takes_room =
+            self.direct_messages(source) > 0 || may_have_scheduled || self.moves_by_outbox(target);
+        let is_admitted = self.has_answer(call) || !takes_room || self.admit_growth(target);
         (!is_admitted).then_some(shortage)
+    }
+
+    /// Whether chosen messages reach a queue through an outbox. They do once a FIFO queue has changed its partitions.
+    fn moves_by_outbox(&self, target: QueueId) -> bool {
+        let record = self.view.catalogue.get(target);
+        record.is_some_and(|record| record.descriptor.generation_number() > 0)
     }
 
     /// How many messages of a queue take more room once they are moved. Dead letters take no further room.
