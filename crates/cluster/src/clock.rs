@@ -53,7 +53,7 @@ const DRIFT_PERIOD_US: u64 = 1_000;
 /// often just before an election. If they stay late, this machine's clock may be the cause.
 const LATE_GRACE: Duration = Duration::from_secs(10);
 
-/// How long a new leader after a stop of the whole cluster waits for the clocks of all voters.
+/// How long a new leader waits for the clocks of all voters, after a stop or a pause of the whole cluster.
 pub const HEAR_VOTERS_LIMIT: Duration = Duration::from_secs(1);
 
 /// How often it checks whether it has them.
@@ -184,9 +184,21 @@ impl LogClock {
 
     /// Whether [`LogClock::lead`] has what it needs: a log time that was heard, or the answers of all
     /// `others` voters. Their number is kept, to tell a majority of the wall clocks.
+    ///
+    /// A late response, as after a pause of all machines, has to be replaced first. Its estimate may be from before the pause.
     pub fn is_ready_to_lead(&self, others: usize) -> bool {
         let mut state = self.lock();
         state.voters = others + 1;
+        // A response from an earlier election may be that of a node that has died since.
+        let is_current = |other: &&Other| state.leader_at.is_none_or(|at| other.at >= at);
+        if state
+            .others
+            .values()
+            .filter(is_current)
+            .any(Other::has_late_estimate)
+        {
+            return false;
+        }
         let mut answered = state.others.values();
         state.known.is_some()
             || state.others.len() >= others

@@ -10,7 +10,7 @@ use hikyaku_raft::{DatedTime, FollowerClock};
 
 use super::day_offset::DAY_TOLERANCE_MS;
 use super::outage::offset_of;
-use super::point::{AGREED_US, Point, millis};
+use super::point::{AGREED_US, Point, micros, millis};
 
 /// The clocks of another replica, and the elapsed time when they were read.
 #[derive(Clone, Copy)]
@@ -20,6 +20,7 @@ pub(super) struct Other {
     /// How much more the wall clock may have shown. It is 0 once a response has been prompt.
     unseen_ms: u64,
     pub(super) estimate: Option<Point>,
+    round_trip: Duration,
     pub(super) noted: DatedTime,
     pub(super) at: Duration,
 }
@@ -58,9 +59,15 @@ impl Other {
             wall_ms,
             unseen_ms: latest_wall_ms - wall_ms,
             estimate,
+            round_trip: clock.round_trip,
             noted: clock.noted,
             at,
         }
+    }
+
+    /// Whether the estimate may be so old that it disagrees with a correct one.
+    pub(super) fn has_late_estimate(&self) -> bool {
+        self.estimate.is_some() && micros(self.round_trip) > AGREED_US
     }
 
     /// An earlier release reports the note in its volume instead, which is older than its estimate.

@@ -139,7 +139,7 @@ impl ControlPlane {
         Some(group.with_machine(|machine| read(&machine.0)))
     }
 
-    /// After a stop of the whole cluster, waits a little for the clocks of the other voters.
+    /// After a stop or a pause of the whole cluster, waits a little for the clocks of the other voters.
     pub async fn hear_voters(&self) {
         let Some(group) = self.route.replica() else {
             return;

@@ -283,6 +283,7 @@ impl LeaderTask {
                 }
                 () = &mut timer => self.on_timer(),
             }
+            self.try_to_lead();
             if self.serving {
                 self.propose().await;
             } else {
@@ -317,7 +318,7 @@ impl LeaderTask {
     }
 
     /// Begins to serve once the log time is known: at once when this replica has heard one, and after a stop
-    /// of the whole cluster when the other voters' clocks are known or do not answer.
+    /// or a pause of the whole cluster when the other voters' clocks are known or do not answer.
     fn try_to_lead(&mut self) {
         let Some(lead_by) = self.lead_by else {
             return;
@@ -458,7 +459,6 @@ impl LeaderTask {
     }
 
     fn on_timer(&mut self) {
-        self.try_to_lead();
         let now = Instant::now();
         let now_ms = self.now_ms();
         for call in self.long_polls.take_expired(now) {

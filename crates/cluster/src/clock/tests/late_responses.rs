@@ -65,6 +65,34 @@ fn a_long_delay_is_not_early_if_the_first_responses_of_a_term_are_late() {
     }
 }
 
+/// Two late estimates would outvote the leader's own, and log time would skip the pause.
+#[test]
+fn a_new_leader_waits_for_estimates_from_after_the_pause() {
+    let (hands, clock) = clock_at(START_MS);
+    clock.heard_leader(1, undated(START_MS));
+    hands.pass(PAUSE_MS);
+    hear_both(&clock, follower(START_MS, START_MS), PAUSE_MS);
+    assert!(!clock.is_ready_to_lead(2));
+
+    let now_ms = START_MS + PAUSE_MS;
+    hear_both(&clock, follower(now_ms, now_ms), 0);
+    assert!(clock.is_ready_to_lead(2));
+    clock.lead(applied(START_MS));
+    assert_eq!(clock.now_ms(), Some(now_ms));
+}
+
+#[test]
+fn a_late_response_from_an_earlier_election_delays_no_failover() {
+    let (hands, clock) = clock_at(START_MS);
+    hands.pass(PAUSE_MS);
+    hear_both(&clock, follower(START_MS, START_MS), PAUSE_MS);
+
+    hands.pass(1);
+    clock.heard_leader(2, undated(START_MS + PAUSE_MS));
+
+    assert!(clock.is_ready_to_lead(2));
+}
+
 #[test]
 fn late_responses_after_a_long_pause_show_no_step() {
     let (hands, clock) = clock_at(START_MS);
