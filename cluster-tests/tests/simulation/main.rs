@@ -35,6 +35,7 @@ mod backups;
 mod bit_rot;
 mod clients;
 mod cluster;
+mod corrected_hold;
 mod endpoints;
 mod events;
 mod fake_server;

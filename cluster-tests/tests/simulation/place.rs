@@ -14,6 +14,7 @@ use rand::rngs::StdRng;
 use rand::seq::SliceRandom;
 use turmoil::Sim;
 
+use super::corrected_hold::{ProcessChange, READS_CLOCKS_WITHIN, SECOND_OUTAGE_ENDS_WITHIN};
 use super::faults::{Change, Fault, Faults};
 use super::machine::{Ended, Machine};
 use super::one_of::one_of;
@@ -42,12 +43,6 @@ const LONGEST_SLEEP_MS: u64 = 30_000;
 /// How long after its start a node may not know the cluster's time: faults separate it from a leader for
 /// seconds, and elections take seconds more.
 const HEARS_WITHIN: Duration = Duration::from_secs(12);
-
-/// How long after their correction a new leader may still act on the wrong clocks.
-const READS_CLOCKS_WITHIN: Duration = Duration::from_secs(2);
-
-/// How long a stopped group may need for a new leader after its last fault has ended.
-const SECOND_OUTAGE_ENDS_WITHIN: Duration = Duration::from_secs(4);
 
 /// What a full disk has left, in bytes.
 const LEFT_ON_A_FULL_DISK: u64 = 10_000;
@@ -319,6 +314,8 @@ impl Place {
             Change::Ends(Fault::BootClocks) if self.boot_ahead_ms != 0 => {
                 self.jump_all_clocks(sim, -self.boot_ahead_ms);
                 self.slept.set_wrong_boot_clocks(false);
+                let booted_at = self.booted_at.expect("the fault has begun");
+                self.slept.corrected_hold().set_wrong_clocks(booted_at..now);
                 if !self.slept.needs_recovery_during_hold() {
                     self.slept.set_apparent_outage(now + READS_CLOCKS_WITHIN);
                 }
@@ -381,6 +378,7 @@ impl Place {
             Change::Started if machine.is_router() => {}
             Change::Started => {
                 self.memory.started(server, now);
+                self.record_process(server, false, now);
                 disk.set_hang(self.hangs.get(server).copied());
             }
             Change::Begins(_) | Change::Ends(_) => {}
@@ -502,6 +500,7 @@ impl Place {
         // A router does not keep the cluster's time.
         if !self.machines[server].is_router() {
             self.memory.killed(server, now);
+            self.record_process(server, true, now);
             if self.booted_at.is_some_and(|booted_at| booted_at < now) {
                 if now < self.slept.counted_from() {
                     self.killed_during_hold.insert(server);
@@ -516,6 +515,15 @@ impl Place {
         let at_us = now.as_micros() as u64;
         self.gone.push(Mark::NodeGone { at_us });
         self.machines[server].died(crash);
+    }
+
+    fn record_process(&self, server: &'static str, is_stopped: bool, now: Duration) {
+        self.slept.corrected_hold().record(ProcessChange {
+            server,
+            is_stopped,
+            now,
+            replication: self.site.topology.replication,
+        });
     }
 
     fn note_served_partitions(&mut self) {
@@ -557,7 +565,10 @@ impl Place {
             sim.crash(server);
             self.note_disruption(sim, server, Change::Killed);
             self.killed(server, crash, now);
-            if ended != Some(Ended::Left) {
+            if ended == Some(Ended::Left) {
+                // No group needs this node.
+                self.record_process(server, false, now);
+            } else {
                 faults.start_again(server, sim.elapsed() + AWAY);
             }
         }

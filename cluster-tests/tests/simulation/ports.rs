@@ -14,6 +14,7 @@ use hikyaku_gateway::Listener;
 use hikyaku_raft::{BoxedStream, Net};
 use turmoil::net::{TcpListener, TcpStream};
 
+use super::corrected_hold::CorrectedHold;
 use super::links::Links;
 
 /// The network between nodes, as one machine uses it.
@@ -93,6 +94,7 @@ pub struct Slept {
     needs_recovery_during_hold: Arc<Mutex<bool>>,
     may_have_interrupted_hold: Arc<AtomicBool>,
     has_wrong_boot_clocks: Arc<AtomicBool>,
+    corrected_hold: Arc<Mutex<CorrectedHold>>,
 }
 
 impl Slept {
@@ -142,6 +144,12 @@ impl Slept {
     /// Whether that has happened, with or without a recovery.
     pub fn may_have_interrupted_hold(&self) -> bool {
         self.may_have_interrupted_hold.load(Relaxed) || self.needs_recovery_during_hold()
+    }
+
+    pub fn corrected_hold(&self) -> MutexGuard<'_, CorrectedHold> {
+        self.corrected_hold
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records whether the clocks still show the apparent outage.

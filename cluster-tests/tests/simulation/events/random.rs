@@ -142,10 +142,9 @@ async fn produce(client: &Client, seed: u64) -> Vec<Expectation> {
         sleep_machines,
     )
     .await;
-    let may_skip = client.slept.needs_recovery_during_hold();
     let ticks = schedules
         .into_iter()
-        .flat_map(|schedule| schedule.ticks(may_skip));
+        .flat_map(|schedule| schedule.ticks(client));
     [ticks.collect(), series.concat(), events].concat()
 }
 

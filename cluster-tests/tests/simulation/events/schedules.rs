@@ -2,6 +2,7 @@
 //!
 //! No request is repeated, because a late first attempt could undo what followed it.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use hikyaku_chaos::recorder::TENANT;
@@ -83,22 +84,46 @@ pub fn recurring(expression: &str, start: Duration, end: Duration) -> Value {
 pub struct Expected {
     ticks: Vec<Expectation>,
     is_recurring: bool,
+    start: Duration,
+    /// From the request to the response of each write.
+    writes: Vec<Range<Duration>>,
 }
 
 impl Expected {
     /// A recurring schedule may skip ticks if wrong clocks were corrected during a second outage, as the manual says.
-    pub fn ticks(mut self, may_skip: bool) -> Vec<Expectation> {
-        if may_skip && self.is_recurring {
-            for tick in self
-                .ticks
-                .iter_mut()
-                .filter(|tick| tick.count == Count::One)
-            {
+    pub fn ticks(mut self, client: &Client) -> Vec<Expectation> {
+        let periods = self.skipped_periods(client);
+        for tick in &mut self.ticks {
+            let may_skip = periods.iter().any(|period| period.contains(&tick.due));
+            if self.is_recurring && tick.count == Count::One && may_skip {
                 tick.count = Count::AtMostOne;
             }
         }
         self.ticks
     }
+
+    /// For each write that counts as later than it was, the period between its two times.
+    fn skipped_periods(&self, client: &Client) -> Vec<Range<Duration>> {
+        if client.slept.needs_recovery_during_hold() {
+            return Vec::from_iter([Duration::ZERO..Duration::MAX]);
+        }
+        let now = client.now();
+        let hold = client.slept.corrected_hold();
+        let periods = self.writes.iter().filter_map(|write| {
+            let delay = hold.delay_of(write, now);
+            // A start date is rounded down to a second.
+            let earliest = write.start - Duration::from_secs(1) - SKEW;
+            (!delay.is_zero()).then_some(earliest..write.end + delay)
+        });
+        periods
+            .filter(|period| !keeps_first_tick(period.end, self.start))
+            .collect()
+    }
+}
+
+/// A schedule skips the ticks before its creation, unless it has started within a minute.
+fn keeps_first_tick(created: Duration, start: Duration) -> bool {
+    created + TOLERANCE < start + MINUTE
 }
 
 pub async fn run(mut client: Client, number: usize, mut rng: StdRng) -> Expected {
@@ -108,10 +133,11 @@ pub async fn run(mut client: Client, number: usize, mut rng: StdRng) -> Expected
     let ((timing, ticks), target) = (draw_timing(&mut rng, start), draw_target(&mut rng));
     let is_recurring = ticks.len() > 1;
     let definition = old.definition(timing.clone(), target.clone());
+    let creation_began = client.now();
     let created = write_schedule(&mut client, Method::POST, name, &definition).await;
+    let creation = creation_began..client.now();
     println!("{:?} created {created:?} {definition}", client.now());
-    // A schedule skips the ticks before its creation, unless it has started within a minute.
-    let created = created.filter(|time| *time + TOLERANCE < start + MINUTE);
+    let created = created.filter(|time| keeps_first_tick(*time, start));
     let expect = |versions: &[Version<'_>], tick: Duration, count, acknowledged| Expectation {
         labels: versions.iter().map(|version| version.label(tick)).collect(),
         count,
@@ -127,6 +153,8 @@ pub async fn run(mut client: Client, number: usize, mut rng: StdRng) -> Expected
         return Expected {
             ticks,
             is_recurring,
+            start,
+            writes: vec![creation],
         };
     }
 
@@ -155,7 +183,9 @@ pub async fn run(mut client: Client, number: usize, mut rng: StdRng) -> Expected
             (Method::PUT, disabled)
         }
     };
+    let change_began = client.now();
     let changed = write_schedule(&mut client.clone(), method, name, &request).await;
+    let writes = vec![creation, change_began..client.now()];
     println!(
         "{:?} schedule {name}: {change:?} at {changed:?}",
         client.now()
@@ -193,6 +223,8 @@ pub async fn run(mut client: Client, number: usize, mut rng: StdRng) -> Expected
     Expected {
         ticks: expected,
         is_recurring,
+        start,
+        writes,
     }
 }
 
