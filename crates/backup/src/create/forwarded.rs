@@ -3,33 +3,42 @@
 //! Such a queue forwards its dead letters and its redriven messages through outboxes, and so does a redrive to
 //! another FIFO queue. Messages then move in both directions, and one can leave a partition that is not copied yet for one that is. The backup therefore reads the FIFO queues of its tenant again at the end,
 //! and adds what has arrived. A message that moved during the backup can then be in both of its queues.
+//!
+//! A message that stalls is copied from its outbox. If the message arrives later, the backup omits that copy.
+//! The message may be in a partition that the round has already read, or may have moved on, so the count of the rounds then starts again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use hikyaku_metadata::{QueueRecord, Records};
+use hikyaku_metadata::{QueueRecord, Records, TenantId};
 use hikyaku_proto::admin as wire;
-use hikyaku_queue::{Destination, Partition, PartitionId, Purpose, QueueId, QueueKind};
+use hikyaku_queue::{Destination, Item, Partition, PartitionId, Purpose, QueueId, QueueKind};
 
 use super::changed_spreads::changed_queues;
-use super::{Run, messages};
+use super::waiting_items::{ItemKey, LateOutbox};
+use super::{Run, messages, unfinished_origin};
 use crate::catalogue::{self, Catalogue};
 use crate::cluster::Cluster;
 use crate::error::Result;
 use crate::manifest::SectionKind;
 
-/// The pause before an outbox is read again, and the most pauses of one wait in which no item leaves. A relay needs one.
+/// The pause before an outbox is read again. A relay that is not stalled delivers a batch within one pause.
 const PAUSE: Duration = Duration::from_millis(500);
+
+/// How many pauses without progress one round spends on all partitions together. The outboxes then count as stalled.
 const PAUSES_MAX: usize = 30;
 
 /// The pauses that each partition still gets after a stalled outbox has used up the others.
 const PARTITION_PAUSES_MIN: usize = 4;
 
-/// How often the queues are read again. A message is missed only if it is forwarded again during every round.
+/// The rounds that read the queues again, counted from the last omitted copy. A message is missed only if it is forwarded again during every round.
 const ROUNDS: usize = 2;
 
 /// The same if messages can be forwarded several times without an operator: out, back and out again, or along a chain of queues.
 const ROUNDS_FOR_REPEATED_MOVES: usize = 4;
+
+/// The most times that the count of the rounds starts again. A stalled message that arrives after that is saved twice.
+const RESTARTS_MAX: usize = 4;
 
 impl<C: Cluster> Run<'_, '_, '_, C> {
     /// Waits until the copied outboxes of changed FIFO queues are delivered, and raises their marks.
@@ -72,33 +81,83 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
 
     /// Adds the messages that have been forwarded since their partitions were copied. Returns the catalogue after that.
     pub(super) async fn copy_forwarded(&mut self, mut last: Catalogue) -> Result<Catalogue> {
-        for round in 1..=ROUNDS_FOR_REPEATED_MOVES {
-            let targets = targets(&self.catalogue.records, &last.records);
-            if targets.is_empty() {
-                break;
-            }
+        let first_tenants = forwarding_tenants(&self.catalogue.records, &last.records);
+        if first_tenants.is_empty() {
+            return Ok(last);
+        }
+        // A tenant stays in this set, because a message can arrive and move on after its source is deleted.
+        let mut tenants = first_tenants.clone();
+        self.track_first_stage();
+        let mut rounds = 0;
+        let mut restarts = 0;
+        let mut superseded = Vec::new();
+        let mut has_repeated_moves = false;
+        loop {
             self.pace.step("moving messages", 0, 0);
             self.flush_forwarded().await?;
+            let targets = fifo_queues(&last.records, &tenants);
             let records = targets
                 .iter()
                 .filter_map(|queue| last.records.queues.get(queue));
             let hosts: BTreeSet<_> = records
                 .flat_map(|record| record.descriptor.visited())
                 .collect();
+            let mut arrived = Vec::new();
             for partition in hosts {
-                self.copy_arrivals(partition, &targets, &last.records)
-                    .await?;
+                if let Some(state) = self.state(partition.0, false).await? {
+                    self.copy_arrivals(&state, &targets, &last.records).await?;
+                    arrived.extend(self.waiting_items.take_arrived(&state, &targets));
+                }
+            }
+            // The copy is kept if its tenant was added late, because an earlier round may have skipped the arrival.
+            let always_read = fifo_queues(&last.records, &first_tenants);
+            let (omitted, kept): (Vec<ItemKey>, Vec<ItemKey>) = arrived
+                .into_iter()
+                .partition(|(to, ..)| restarts < RESTARTS_MAX && always_read.contains(&to.queue));
+            self.repeated_items += kept.len();
+            if omitted.is_empty() {
+                rounds += 1;
+            } else {
+                superseded.extend(omitted);
+                rounds = 0;
+                restarts += 1;
             }
             last = catalogue::of_cluster(self.cluster, self.pace).await?;
             self.check_cluster(&last.cluster)?;
-            if round == ROUNDS
-                && !has_chains(&last.records)
-                && !has_redrives(&self.catalogue.records, &last.records, &targets)
-            {
+            has_repeated_moves |= has_chains(&last.records)
+                || has_redrives(&self.catalogue.records, &last.records, &targets);
+            tenants.extend(forwarding_tenants(&self.catalogue.records, &last.records));
+            if rounds == ROUNDS_FOR_REPEATED_MOVES || (rounds == ROUNDS && !has_repeated_moves) {
                 break;
             }
         }
+        // If the backup lacks a queue, the copy from an outbox may be the only one of a message that has passed through that queue.
+        let is_saved = |queue: &QueueId| {
+            let record = last.records.queues.get(queue);
+            record
+                .is_some_and(|record| unfinished_origin(&self.catalogue.records, record).is_none())
+        };
+        if self.queues_with_arrivals.iter().all(is_saved) {
+            self.arrived_items.extend(superseded);
+        } else {
+            self.repeated_items += superseded.len();
+        }
         Ok(last)
+    }
+
+    /// Tracks the forwarded messages of the first stage that the copies of their queues lack.
+    fn track_first_stage(&mut self) {
+        for (state, _) in &self.outboxes {
+            for (to, ..) in state.outboxes().ends() {
+                let mark = self.marks[&(to, state.id())];
+                for item in forwarded_items(state, to, mark) {
+                    let key = (to, state.id(), item.number);
+                    if !self.arrived_items.contains(&key) {
+                        self.waiting_items.add(key);
+                    }
+                }
+            }
+        }
     }
 
     /// Waits until the forwarded messages that are in outboxes now have arrived, and copies those that do not.
@@ -109,13 +168,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
                 continue;
             };
             let outboxes = state.outboxes();
-            let last_forwarded = |to| {
-                let items = outboxes.items_after(to, 0);
-                let last = items
-                    .filter(|item| item.purpose == Purpose::Forward)
-                    .last()?;
-                Some((to, last.number))
-            };
+            let last_forwarded = |to| Some((to, forwarded_items(&state, to, 0).last()?.number));
             let awaited = Vec::from_iter(outboxes.ends().filter_map(|(to, ..)| last_forwarded(to)));
             let Some(later) = self
                 .wait_for_items(state.id(), &awaited, &mut pauses)
@@ -123,21 +176,25 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             else {
                 continue;
             };
-            let stalled = self.take_stalled(&later, &awaited);
-            let names = stalled.iter().map(|message| message.name).collect();
+            let messages = self.take_stalled(&later, &awaited);
+            let names = messages.iter().map(|(_, message)| message.name).collect();
             let bodies = self.store_bodies(&later, names).await?;
-            self.late_outboxes.push((source, stalled, bodies));
+            self.late_outboxes.push(LateOutbox {
+                source: later.id(),
+                messages,
+                bodies,
+            });
         }
         Ok(())
     }
 
     /// The forwarded messages that are not copied yet, of the outboxes that still have an awaited item.
-    /// The messages of the other outboxes are about to arrive, and would be saved twice.
+    /// The messages of the other outboxes are about to arrive.
     fn take_stalled(
         &mut self,
         state: &Partition,
         awaited: &[(Destination, u64)],
-    ) -> Vec<wire::SavedMessage> {
+    ) -> Vec<(ItemKey, wire::SavedMessage)> {
         let source = state.id();
         let first_stage = self.forwarded_through.get(&source.0).copied().unwrap_or(0);
         let mut stalled = Vec::new();
@@ -146,7 +203,11 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
                 let through = state.outboxes().last_number();
                 let after = self.stalled_through.insert((*to, source), through);
                 let after = after.unwrap_or(first_stage);
-                stalled.extend(messages::forwarded_items(state, *to, after));
+                for item in forwarded_items(state, *to, after) {
+                    let key = (*to, source, item.number);
+                    self.waiting_items.add(key);
+                    stalled.push((key, messages::saved_item(state, to.queue, item)));
+                }
             }
         }
         stalled
@@ -185,56 +246,76 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         Ok(None)
     }
 
+    /// Records which of these queues are FIFO queues with a message from another queue.
+    pub(super) fn note_arrivals(&mut self, state: &Partition, queues: &[QueueId]) {
+        let with_arrivals = queues.iter().copied().filter(|queue| {
+            is_fifo(state, *queue) && state.export(*queue).any(|message| message.has_moved)
+        });
+        self.queues_with_arrivals.extend(with_arrivals);
+    }
+
+    /// Adds the messages that have arrived in a partition since its last copy.
     async fn copy_arrivals(
         &mut self,
-        partition: PartitionId,
+        state: &Partition,
         targets: &BTreeSet<QueueId>,
         records: &Records,
     ) -> Result<()> {
-        let Some(state) = self.state(partition.0, false).await? else {
-            return Ok(());
-        };
+        let partition = state.id();
         let copied_at = self
             .copied_at
             .insert(partition, state.applied().index)
             .unwrap_or(0);
         // A message may have moved on to a queue that is newer than the records.
-        let is_new_fifo = |queue: &QueueId| {
-            let kind = state.descriptor(*queue).map(|descriptor| descriptor.kind);
-            records.queues.get(queue).is_none() && matches!(kind, Some(QueueKind::Fifo { .. }))
-        };
+        let is_new_fifo =
+            |queue: &QueueId| records.queues.get(queue).is_none() && is_fifo(state, *queue);
         let queues = state
             .queues()
             .filter(|queue| targets.contains(queue) || is_new_fifo(queue));
-        let all = queues.flat_map(|queue| messages::moved_since(&state, queue, copied_at));
+        let all = queues.flat_map(|queue| messages::moved_since(state, queue, copied_at));
         let arrivals = Vec::from_iter(all);
         let names = arrivals.iter().map(|(_, message)| message.name).collect();
-        let bodies = self.store_bodies(&state, names).await?;
+        let bodies = self.store_bodies(state, names).await?;
+        let queues = arrivals.iter().map(|(_, message)| QueueId(message.queue));
+        self.queues_with_arrivals.extend(queues);
         self.list_by_generation(partition.0, arrivals.into_iter(), &bodies)
             .await
     }
 
     /// Lists the forwarded messages that were still in their outboxes at the end.
     pub(super) async fn list_late_outboxes(&mut self) -> Result<()> {
-        for (source, messages, bodies) in std::mem::take(&mut self.late_outboxes) {
-            self.list(SectionKind::Outboxes, source, messages.into_iter(), &bodies)
+        for late in std::mem::take(&mut self.late_outboxes) {
+            let mut waiting = late.messages;
+            waiting.retain(|(key, _)| !self.arrived_items.contains(key));
+            let messages = waiting.into_iter().map(|(_, message)| message);
+            self.list(SectionKind::Outboxes, late.source.0, messages, &late.bodies)
                 .await?;
         }
         Ok(())
     }
 }
 
+fn is_fifo(state: &Partition, queue: QueueId) -> bool {
+    let kind = state.descriptor(queue).map(|descriptor| descriptor.kind);
+    matches!(kind, Some(QueueKind::Fifo { .. }))
+}
+
 fn id_of(record: &QueueRecord) -> QueueId {
     record.descriptor.id
 }
 
-/// The queues that a forwarded message can reach, also by later moves within a partition.
-fn targets(first: &Records, last: &Records) -> BTreeSet<QueueId> {
-    let fifo_queues = || last.queues.values().filter(|record| record.is_fifo());
-    let redriven = fifo_queues().filter(|record| was_redriven(first, record));
+/// The tenants whose FIFO queues may forward messages.
+fn forwarding_tenants(first: &Records, last: &Records) -> BTreeSet<TenantId> {
+    let queues = last.queues.values();
+    let redriven = queues.filter(|record| record.is_fifo() && was_redriven(first, record));
     let forwarding = changed_queues(last).chain(redriven);
-    let tenants = BTreeSet::from_iter(forwarding.map(|record| record.tenant));
-    let reachable = fifo_queues().filter(|record| tenants.contains(&record.tenant));
+    forwarding.map(|record| record.tenant).collect()
+}
+
+/// The queues that a forwarded message of these tenants can reach, also by later moves within a partition.
+fn fifo_queues(records: &Records, tenants: &BTreeSet<TenantId>) -> BTreeSet<QueueId> {
+    let queues = records.queues.values();
+    let reachable = queues.filter(|record| record.is_fifo() && tenants.contains(&record.tenant));
     reachable.map(id_of).collect()
 }
 
@@ -260,6 +341,12 @@ fn was_redriven(earlier: &Records, record: &QueueRecord) -> bool {
     let task_before = before.and_then(|before| before.moves.first());
     let latest = record.moves.first();
     latest.is_some_and(|task| task.is_active() || Some(task) != task_before)
+}
+
+/// The forwarded items of one outbox whose numbers are above `after`.
+fn forwarded_items(state: &Partition, to: Destination, after: u64) -> impl Iterator<Item = &Item> {
+    let items = state.outboxes().items_after(to, after);
+    items.filter(|item| item.purpose == Purpose::Forward)
 }
 
 fn first_number(state: &Partition, to: Destination) -> Option<u64> {

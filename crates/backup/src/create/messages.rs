@@ -84,17 +84,6 @@ pub(super) fn items(
     items.map(move |item| saved_item(state, to.queue, item))
 }
 
-/// The same for the forwarded ones only.
-pub(super) fn forwarded_items(
-    state: &Partition,
-    to: Destination,
-    after: u64,
-) -> impl Iterator<Item = wire::SavedMessage> {
-    let items = state.outboxes().items_after(to, after);
-    let forwarded = items.filter(|item| item.purpose == Purpose::Forward);
-    forwarded.map(move |item| saved_item(state, to.queue, item))
-}
-
 /// A forwarded message is saved as if it had arrived.
 pub(super) fn saved_item(state: &Partition, queue: QueueId, item: &Item) -> wire::SavedMessage {
     if let Some(forwarded) = state.outboxes().forwarded(item) {

@@ -15,12 +15,13 @@ pub(crate) mod pack_index;
 mod schedules;
 mod sections;
 mod stranded;
+mod waiting_items;
 mod writer;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use hikyaku_metadata::{
-    QueueRole, RecordChange, Records, SubscriptionKey, TenantId, Update, Wrapper,
+    QueueRecord, QueueRole, RecordChange, Records, SubscriptionKey, TenantId, Update, Wrapper,
 };
 use hikyaku_proto::admin as wire;
 use hikyaku_queue::{Destination, Partition, PartitionId, QueueId};
@@ -37,6 +38,7 @@ use crate::repository::{Inventory, Repository};
 use bodies::{BodyReader, StoredBodies};
 use changed_spreads::changed_ids;
 use lists::write_catalogue;
+use waiting_items::{ItemKey, LateOutbox, WaitingItems};
 use writer::Writer;
 
 /// The most passes over the partitions. One is repeated only for [`stranded`] items, and for those of [`forwarded`].
@@ -81,8 +83,8 @@ struct Run<'a, 'b, 'c, C> {
     marks: BTreeMap<(Destination, PartitionId), u64>,
     /// The last item number of each partition in the first pass. Later items were published after the backup began.
     last_numbers: BTreeMap<u32, u64>,
-    /// The items above those marks that the copies of their queues have, by destination and source.
-    listed_marks: BTreeSet<(Destination, PartitionId, u64)>,
+    /// The items above the `marks` that have arrived in their queues. Their copies from outboxes are omitted.
+    arrived_items: BTreeSet<ItemKey>,
     /// For each outbox, the highest number up to which the queue had taken all items when one of its partitions was copied.
     split_floors: BTreeMap<(Destination, PartitionId), u64>,
     /// The sections of messages from generations above 0, each with its generation.
@@ -94,7 +96,13 @@ struct Run<'a, 'b, 'c, C> {
     /// The same for each outbox that has stalled since then.
     stalled_through: BTreeMap<(Destination, PartitionId), u64>,
     /// Forwarded messages that stalled after the first stage, by partition.
-    late_outboxes: Vec<(u32, Vec<wire::SavedMessage>, StoredBodies)>,
+    late_outboxes: Vec<LateOutbox>,
+    /// The forwarded messages that were copied from outboxes in any stage, and are not known to have arrived.
+    waiting_items: WaitingItems,
+    /// The FIFO queues whose copies have a message from another queue.
+    queues_with_arrivals: BTreeSet<QueueId>,
+    /// The number of forwarded messages that have arrived, and whose copies from outboxes are saved too.
+    repeated_items: usize,
 }
 
 /// Takes a backup. It reuses what an interrupted one has written.
@@ -177,13 +185,16 @@ pub async fn create(
             outboxes: Vec::new(),
             marks: BTreeMap::new(),
             last_numbers: BTreeMap::new(),
-            listed_marks: BTreeSet::new(),
+            arrived_items: BTreeSet::new(),
             split_floors: BTreeMap::new(),
             later_sections: Vec::new(),
             copied_at: BTreeMap::new(),
             forwarded_through: BTreeMap::new(),
             stalled_through: BTreeMap::new(),
             late_outboxes: Vec::new(),
+            waiting_items: WaitingItems::default(),
+            queues_with_arrivals: BTreeSet::new(),
+            repeated_items: 0,
         };
         let mut created = run.run().await?;
         created.warnings.extend(warning);
@@ -229,6 +240,12 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         if has_uncertain_items {
             warnings.push("copies for a FIFO queue that has changed its spread were delayed, so some may be saved twice".to_owned());
         }
+        if self.repeated_items > 0 {
+            warnings.push(format!(
+                "FIFO messages that were delayed on their way to another partition, and may be saved twice: {}",
+                self.repeated_items
+            ));
+        }
         self.finish(last, warnings).await
     }
 
@@ -241,12 +258,15 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         self.missing_debounced = 0;
         self.outboxes.clear();
         self.marks.clear();
-        self.listed_marks.clear();
+        self.arrived_items.clear();
         self.split_floors.clear();
         self.later_sections.clear();
         self.forwarded_through.clear();
         self.stalled_through.clear();
         self.late_outboxes.clear();
+        self.waiting_items = WaitingItems::default();
+        self.queues_with_arrivals.clear();
+        self.repeated_items = 0;
     }
 
     /// Runs the stages. The catalogue is read last, so that it has the queue and the data key of every message.
@@ -390,12 +410,13 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             let floor = self.split_floors.entry((*to, *source)).or_default();
             *floor = split_marks.floor().max(*floor);
             let listed = split_marks.listed().iter();
-            self.listed_marks
+            self.arrived_items
                 .extend(listed.map(|number| (*to, *source, *number)));
         }
         self.copied_at.insert(state.id(), state.applied().index);
         self.note_removed_replays(&state);
         let queues: Vec<_> = state.queues().filter(is_wanted).collect();
+        self.note_arrivals(&state, &queues);
         let all = queues
             .iter()
             .flat_map(|it| messages::waiting(&state, *it).chain(messages::history(&state, *it)));
@@ -481,19 +502,24 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
 fn omit_unfinished(first: &Records, last: &mut Records) -> (Vec<String>, BTreeSet<String>) {
     let (mut ids, mut names, mut backups) = (Vec::new(), Vec::new(), BTreeSet::new());
     for queue in last.queues.values() {
-        let before = first.queues.get(&queue.descriptor.id);
-        if let Some(origin) = queue.restore_origin()
-            && before.is_none_or(|it| it.is_restoring())
-        {
+        if let Some(backup) = unfinished_origin(first, queue) {
             ids.push(queue.descriptor.id);
             names.push(queue.name.clone());
-            backups.insert(origin.backup);
+            backups.insert(backup);
         }
     }
     for id in ids {
         last.apply(RecordChange::Queue(Update::Remove(id)));
     }
     (names, backups)
+}
+
+/// The backup from which a queue is restored, if that restore had not finished in the `first` catalogue.
+fn unfinished_origin(first: &Records, queue: &QueueRecord) -> Option<String> {
+    let origin = queue.restore_origin()?;
+    let before = first.queues.get(&queue.descriptor.id);
+    let was_unfinished = before.is_none_or(|before| before.is_restoring());
+    was_unfinished.then_some(origin.backup)
 }
 
 fn count(records: &Records, counts: &Counts, contents: &mut Contents) {

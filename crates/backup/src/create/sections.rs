@@ -49,7 +49,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
     /// Lists the outbox items that their queues had not taken when they were copied. Returns warnings.
     pub(super) async fn list_outboxes(&mut self, records: &Records) -> Result<Vec<String>> {
         let mut stranded = 0;
-        let listed_marks = std::mem::take(&mut self.listed_marks);
+        let arrived_items = std::mem::take(&mut self.arrived_items);
         for (state, bodies) in std::mem::take(&mut self.outboxes) {
             let dead_letters = self.as_dead_letters(&state, records);
             stranded += dead_letters.len();
@@ -62,7 +62,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
                 items.map(move |item| (to, item))
             });
             let items = items
-                .filter(|(to, item)| !listed_marks.contains(&(*to, state.id(), item.number)))
+                .filter(|(to, item)| !arrived_items.contains(&(*to, state.id(), item.number)))
                 .map(|(to, item)| messages::saved_item(&state, to.queue, item));
             self.list(
                 SectionKind::Outboxes,
@@ -72,6 +72,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
             )
             .await?;
         }
+        self.arrived_items = arrived_items;
         let warning = format!(
             "publishes for deleted queues that are saved as dead letters, some possibly twice: {stranded}"
         );

@@ -64,7 +64,7 @@ pub(super) struct Recount {
 pub(super) struct Receiver {
     pub owner: TenantId,
     pub queue: QueueId,
-    /// Whether the queue has got rid of all the messages that it can before the batch.
+    /// Whether the queue is empty, apart from messages that cannot leave until the batch is admitted.
     pub is_drained: bool,
     pub has_long_poll: bool,
 }
