@@ -32,6 +32,10 @@ struct Scenario {
     moves_to_new_queue: bool,
     /// In the third round, the messages move back, and the new queue is deleted.
     deletes_new_queue: bool,
+    /// No replica can supply the body of a message that has arrived.
+    corrupts_arrivals: bool,
+    /// In the second round, another tenant deletes a FIFO queue that has a moved message.
+    deletes_queue_of_other_tenant: bool,
 }
 
 /// An admin port that shows the same waiting dead letters in every read of the outboxes, until the queues are copied again.
@@ -42,6 +46,8 @@ struct Waiting<'a> {
     with_outboxes: BTreeMap<u32, wire::SnapshotPage>,
     /// For each partition, a snapshot from before the dead letters.
     without_arrivals: BTreeMap<u32, wire::SnapshotPage>,
+    /// Whether the latest snapshot was read for its outboxes.
+    is_reading_outboxes: bool,
     observed: &'a mut Observed,
 }
 
@@ -147,6 +153,7 @@ impl Interceptor for Waiting<'_> {
             return Ok(client.read_snapshot(request).await?.into_inner());
         };
         let copies = self.observed.copies;
+        self.is_reading_outboxes = request.only_with_outboxes;
         if !request.only_with_outboxes {
             self.observed.copies += usize::from(partition == 1);
             if self.scenario.moves_to_new_queue && partition == 0 {
@@ -158,6 +165,10 @@ impl Interceptor for Waiting<'_> {
                     }
                     _ => {}
                 }
+            }
+            if self.scenario.deletes_queue_of_other_tenant && partition == 0 && copies == 2 {
+                let command = "queue delete moved.fifo --yes --tenant other";
+                self.node.run(command).await?;
             }
             if copies < self.scenario.copies_without_arrivals {
                 return Ok(self.without_arrivals[&partition].clone());
@@ -171,6 +182,19 @@ impl Interceptor for Waiting<'_> {
             return Ok(self.with_outboxes[&partition].clone());
         }
         Ok(client.read_snapshot(request).await?.into_inner())
+    }
+
+    async fn read_bodies(
+        &mut self,
+        client: &mut Client,
+        request: wire::ReadBodiesRequest,
+    ) -> anyhow::Result<wire::StoredBodies> {
+        let mut response = client.read_bodies(request).await?.into_inner();
+        if self.scenario.corrupts_arrivals && !self.is_reading_outboxes {
+            response.bodies.fill(Default::default());
+            response.corrupted = (0..u32::try_from(response.bodies.len())?).collect();
+        }
+        Ok(response)
     }
 }
 
@@ -196,6 +220,16 @@ async fn restore_from(scenario: Scenario) -> anyhow::Result<(Node, Observed)> {
             node.call("SetQueueAttributes", members).await?;
         }
     }
+    if scenario.deletes_queue_of_other_tenant {
+        node.run_all(&[
+            "tenant create other",
+            "queue create sent.fifo --tenant other",
+            "queue create moved.fifo --tenant other",
+            "send sent.fifo order --group g --deduplication-id 1 --tenant other",
+            "message move sent.fifo --find order --to moved.fifo --tenant other",
+        ])
+        .await?;
+    }
     let mut client = node.server.admin_client().await?;
     let mut without_arrivals = BTreeMap::new();
     for partition in 0..2 {
@@ -211,6 +245,7 @@ async fn restore_from(scenario: Scenario) -> anyhow::Result<(Node, Observed)> {
         scenario,
         with_outboxes: BTreeMap::new(),
         without_arrivals,
+        is_reading_outboxes: false,
         observed: &mut observed,
     };
 
@@ -279,6 +314,17 @@ async fn a_stalled_dead_letter_for_a_widened_queue_is_saved_once() -> anyhow::Re
 }
 
 #[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_dead_letter_is_saved_once_although_another_tenant_deletes_a_queue()
+-> anyhow::Result<()> {
+    assert_saved_once(Scenario {
+        copies_before: 1,
+        deletes_queue_of_other_tenant: true,
+        ..Scenario::default()
+    })
+    .await
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
 async fn a_dead_letter_that_never_arrives_is_saved_from_its_outbox() -> anyhow::Result<()> {
     let scenario = Scenario {
         copies_before: 1,
@@ -333,6 +379,24 @@ async fn a_stalled_dead_letter_that_passes_through_a_deleted_queue_is_saved_from
         observed.warnings.concat().ends_with(&warning),
         "{:?}",
         observed.warnings
+    );
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn a_stalled_dead_letter_that_arrives_with_a_corrupted_body_is_saved_from_its_outbox()
+-> anyhow::Result<()> {
+    let scenario = Scenario {
+        copies_before: 1,
+        corrupts_arrivals: true,
+        ..Scenario::default()
+    };
+
+    let (restored, observed) = restore_from(scenario).await?;
+
+    assert_eq!(
+        count_dead_letters(&restored).await?,
+        observed.stalled as u64
     );
     Ok(())
 }

@@ -7,7 +7,7 @@
 //! A message that stalls is copied from its outbox. If the message arrives later, the backup omits that copy.
 //! The message may be in a partition that the round has already read, or may have moved on, so the count of the rounds then starts again.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hikyaku_metadata::{QueueRecord, Records, TenantId};
@@ -15,6 +15,7 @@ use hikyaku_proto::admin as wire;
 use hikyaku_queue::{Destination, Item, Partition, PartitionId, Purpose, QueueId, QueueKind};
 
 use super::changed_spreads::changed_queues;
+use super::rounds::Rounds;
 use super::waiting_items::{ItemKey, LateOutbox};
 use super::{Run, messages, unfinished_origin};
 use crate::catalogue::{self, Catalogue};
@@ -30,15 +31,6 @@ const PAUSES_MAX: usize = 30;
 
 /// The pauses that each partition still gets after a stalled outbox has used up the others.
 const PARTITION_PAUSES_MIN: usize = 4;
-
-/// The rounds that read the queues again, counted from the last omitted copy. A message is missed only if it is forwarded again during every round.
-const ROUNDS: usize = 2;
-
-/// The same if messages can be forwarded several times without an operator: out, back and out again, or along a chain of queues.
-const ROUNDS_FOR_REPEATED_MOVES: usize = 4;
-
-/// The most times that the count of the rounds starts again. A stalled message that arrives after that is saved twice.
-const RESTARTS_MAX: usize = 4;
 
 impl<C: Cluster> Run<'_, '_, '_, C> {
     /// Waits until the copied outboxes of changed FIFO queues are delivered, and raises their marks.
@@ -88,61 +80,93 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         // A tenant stays in this set, because a message can arrive and move on after its source is deleted.
         let mut tenants = first_tenants.clone();
         self.track_first_stage();
-        let mut rounds = 0;
-        let mut restarts = 0;
+        let mut rounds = Rounds::default();
         let mut superseded = Vec::new();
-        let mut has_repeated_moves = false;
-        loop {
-            self.pace.step("moving messages", 0, 0);
-            self.flush_forwarded().await?;
+        let mut owners = BTreeMap::from_iter(fifo_owners(&self.catalogue.records));
+        while !rounds.is_complete() {
+            owners.extend(fifo_owners(&last.records));
             let targets = fifo_queues(&last.records, &tenants);
-            let records = targets
-                .iter()
-                .filter_map(|queue| last.records.queues.get(queue));
-            let hosts: BTreeSet<_> = records
-                .flat_map(|record| record.descriptor.visited())
-                .collect();
-            let mut arrived = Vec::new();
-            for partition in hosts {
-                if let Some(state) = self.state(partition.0, false).await? {
-                    self.copy_arrivals(&state, &targets, &last.records).await?;
-                    arrived.extend(self.waiting_items.take_arrived(&state, &targets));
-                }
-            }
+            let arrived = self.copy_round(&targets, &last.records).await?;
             // The copy is kept if its tenant was added late, because an earlier round may have skipped the arrival.
             let always_read = fifo_queues(&last.records, &first_tenants);
             let (omitted, kept): (Vec<ItemKey>, Vec<ItemKey>) = arrived
                 .into_iter()
-                .partition(|(to, ..)| restarts < RESTARTS_MAX && always_read.contains(&to.queue));
+                .partition(|(to, ..)| rounds.can_restart() && always_read.contains(&to.queue));
             self.repeated_items += kept.len();
             if omitted.is_empty() {
-                rounds += 1;
+                rounds.advance();
             } else {
                 superseded.extend(omitted);
-                rounds = 0;
-                restarts += 1;
+                rounds.restart();
             }
             last = catalogue::of_cluster(self.cluster, self.pace).await?;
             self.check_cluster(&last.cluster)?;
-            has_repeated_moves |= has_chains(&last.records)
-                || has_redrives(&self.catalogue.records, &last.records, &targets);
-            tenants.extend(forwarding_tenants(&self.catalogue.records, &last.records));
-            if rounds == ROUNDS_FOR_REPEATED_MOVES || (rounds == ROUNDS && !has_repeated_moves) {
-                break;
+            let first = &self.catalogue.records;
+            if has_chains(&last.records) || has_redrives(first, &last.records, &targets) {
+                rounds.expect_repeated_moves();
+            }
+            tenants.extend(forwarding_tenants(first, &last.records));
+        }
+        owners.extend(fifo_owners(&last.records));
+        self.omit_superseded(superseded, &owners, &last.records);
+        Ok(last)
+    }
+
+    /// Copies the stalled outboxes, and then the arrivals in `targets`. Returns the stalled items that have arrived.
+    async fn copy_round(
+        &mut self,
+        targets: &BTreeSet<QueueId>,
+        records: &Records,
+    ) -> Result<Vec<ItemKey>> {
+        self.pace.step("moving messages", 0, 0);
+        self.flush_forwarded().await?;
+        let hosts: BTreeSet<PartitionId> = targets
+            .iter()
+            .filter_map(|queue| records.queues.get(queue))
+            .flat_map(|record| record.descriptor.visited())
+            .collect();
+        let mut arrived = Vec::new();
+        for partition in hosts {
+            if let Some(state) = self.state(partition.0, false).await? {
+                self.copy_arrivals(&state, targets, records).await?;
+                arrived.extend(self.waiting_items.take_arrived(&state, targets));
             }
         }
-        // If the backup lacks a queue, the copy from an outbox may be the only one of a message that has passed through that queue.
+        Ok(arrived)
+    }
+
+    /// Omits the outbox copies of messages that have arrived, except where such a copy may be the only one.
+    ///
+    /// That is the case if a body was corrupted, or if the backup lacks a queue that the message may have passed through.
+    /// `owners` has the tenant of each FIFO queue that any catalogue has shown.
+    fn omit_superseded(
+        &mut self,
+        superseded: Vec<ItemKey>,
+        owners: &BTreeMap<QueueId, TenantId>,
+        last: &Records,
+    ) {
         let is_saved = |queue: &QueueId| {
-            let record = last.records.queues.get(queue);
+            let record = last.queues.get(queue);
             record
                 .is_some_and(|record| unfinished_origin(&self.catalogue.records, record).is_none())
         };
-        if self.queues_with_arrivals.iter().all(is_saved) {
-            self.arrived_items.extend(superseded);
-        } else {
-            self.repeated_items += superseded.len();
+        // `None` stands for a queue that was created and deleted between two catalogues. It may belong to any tenant.
+        let tenants_with_lost_queues: BTreeSet<Option<&TenantId>> = self
+            .queues_with_arrivals
+            .iter()
+            .filter(|queue| !is_saved(queue))
+            .map(|queue| owners.get(queue))
+            .collect();
+        let keeps_all =
+            self.manifest.contents.corrupted > 0 || tenants_with_lost_queues.contains(&None);
+        for key in superseded {
+            let (to, ..) = key;
+            if keeps_all || tenants_with_lost_queues.contains(&owners.get(&to.queue)) {
+                self.repeated_items += 1;
+            } else {
+                self.arrived_items.insert(key);
+            }
         }
-        Ok(last)
     }
 
     /// Tracks the forwarded messages of the first stage that the copies of their queues lack.
@@ -302,6 +326,12 @@ fn is_fifo(state: &Partition, queue: QueueId) -> bool {
 
 fn id_of(record: &QueueRecord) -> QueueId {
     record.descriptor.id
+}
+
+/// Each FIFO queue with its tenant.
+fn fifo_owners(records: &Records) -> impl Iterator<Item = (QueueId, TenantId)> {
+    let queues = records.queues.values().filter(|record| record.is_fifo());
+    queues.map(|record| (id_of(record), record.tenant))
 }
 
 /// The tenants whose FIFO queues may forward messages.

@@ -12,6 +12,7 @@ mod forwarded;
 mod lists;
 mod messages;
 pub(crate) mod pack_index;
+mod rounds;
 mod schedules;
 mod sections;
 mod stranded;
