@@ -34,8 +34,18 @@ struct Scenario {
     deletes_new_queue: bool,
     /// No replica can supply the body of a message that has arrived.
     corrupts_arrivals: bool,
-    /// In the second round, another tenant deletes a FIFO queue that has a moved message.
-    deletes_queue_of_other_tenant: bool,
+    deleted_queue: Option<DeletedQueue>,
+}
+
+/// A FIFO queue that is deleted during the backup.
+#[derive(Clone, Copy, PartialEq)]
+enum DeletedQueue {
+    /// It has a moved message, and is deleted in the second round.
+    OfOtherTenant,
+    /// It has a moved message, and exists only between the first two reads of the catalogue.
+    ShortLived,
+    /// It is a dead-letter queue, and is deleted before a copy shows its stalled dead letters.
+    Destination,
 }
 
 /// An admin port that shows the same waiting dead letters in every read of the outboxes, until the queues are copied again.
@@ -71,7 +81,39 @@ fn count_items(page: &wire::SnapshotPage) -> anyhow::Result<usize> {
     Ok(items.count())
 }
 
+async fn create_queue_of_other_tenant(node: &Node) -> anyhow::Result<()> {
+    node.run_all(&[
+        "tenant create other",
+        "queue create sent.fifo --tenant other",
+        "queue create moved.fifo --tenant other",
+        "send sent.fifo order --group g --deduplication-id 1 --tenant other",
+        "message move sent.fifo --find order --to moved.fifo --tenant other",
+    ])
+    .await
+}
+
 impl Waiting<'_> {
+    /// Runs before the read of a partition's queues, or of the catalogue.
+    async fn change_deleted_queue(&self, partition: Option<u32>) -> anyhow::Result<()> {
+        let Some(deleted_queue) = self.scenario.deleted_queue else {
+            return Ok(());
+        };
+        let queue = match (deleted_queue, partition, self.observed.copies) {
+            (DeletedQueue::ShortLived, Some(0), 0) => {
+                return create_queue_of_other_tenant(self.node).await;
+            }
+            (DeletedQueue::ShortLived, None, 1) | (DeletedQueue::OfOtherTenant, Some(0), 2) => {
+                "moved.fifo --tenant other"
+            }
+            (DeletedQueue::Destination, Some(0), 1) => DEAD_LETTER_QUEUES[1],
+            _ => return Ok(()),
+        };
+        self.node
+            .run(&format!("queue delete --yes {queue}"))
+            .await?;
+        Ok(())
+    }
+
     async fn make_dead_letters(&mut self) -> anyhow::Result<()> {
         let numbers = self.observed.dead_letters..self.observed.dead_letters + GROUPS;
         self.observed.dead_letters = numbers.end;
@@ -149,6 +191,9 @@ impl Interceptor for Waiting<'_> {
         client: &mut Client,
         request: wire::ReadSnapshotRequest,
     ) -> anyhow::Result<wire::SnapshotPage> {
+        if !request.only_with_outboxes {
+            self.change_deleted_queue(request.partition).await?;
+        }
         let Some(partition) = request.partition else {
             return Ok(client.read_snapshot(request).await?.into_inner());
         };
@@ -165,10 +210,6 @@ impl Interceptor for Waiting<'_> {
                     }
                     _ => {}
                 }
-            }
-            if self.scenario.deletes_queue_of_other_tenant && partition == 0 && copies == 2 {
-                let command = "queue delete moved.fifo --yes --tenant other";
-                self.node.run(command).await?;
             }
             if copies < self.scenario.copies_without_arrivals {
                 return Ok(self.without_arrivals[&partition].clone());
@@ -220,15 +261,8 @@ async fn restore_from(scenario: Scenario) -> anyhow::Result<(Node, Observed)> {
             node.call("SetQueueAttributes", members).await?;
         }
     }
-    if scenario.deletes_queue_of_other_tenant {
-        node.run_all(&[
-            "tenant create other",
-            "queue create sent.fifo --tenant other",
-            "queue create moved.fifo --tenant other",
-            "send sent.fifo order --group g --deduplication-id 1 --tenant other",
-            "message move sent.fifo --find order --to moved.fifo --tenant other",
-        ])
-        .await?;
+    if scenario.deleted_queue == Some(DeletedQueue::OfOtherTenant) {
+        create_queue_of_other_tenant(&node).await?;
     }
     let mut client = node.server.admin_client().await?;
     let mut without_arrivals = BTreeMap::new();
@@ -318,7 +352,7 @@ async fn a_stalled_dead_letter_is_saved_once_although_another_tenant_deletes_a_q
 -> anyhow::Result<()> {
     assert_saved_once(Scenario {
         copies_before: 1,
-        deletes_queue_of_other_tenant: true,
+        deleted_queue: Some(DeletedQueue::OfOtherTenant),
         ..Scenario::default()
     })
     .await
@@ -399,4 +433,32 @@ async fn a_stalled_dead_letter_that_arrives_with_a_corrupted_body_is_saved_from_
         observed.stalled as u64
     );
     Ok(())
+}
+
+async fn assert_outbox_copies_are_kept(deleted_queue: DeletedQueue) -> anyhow::Result<()> {
+    let scenario = Scenario {
+        copies_before: 1,
+        deleted_queue: Some(deleted_queue),
+        ..Scenario::default()
+    };
+
+    let (restored, observed) = restore_from(scenario).await?;
+
+    let count = restored.count(DEAD_LETTER_QUEUES[0]).await?;
+    assert!(count > observed.dead_letters as u64, "{count} messages");
+    let warnings = observed.warnings.concat();
+    assert!(warnings.contains("may be saved twice"), "{warnings}");
+    Ok(())
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn outbox_copies_are_kept_if_the_tenant_of_a_deleted_queue_is_unknown() -> anyhow::Result<()>
+{
+    assert_outbox_copies_are_kept(DeletedQueue::ShortLived).await
+}
+
+#[tokio::test(crate = "seeded", flavor = "multi_thread", worker_threads = 2)]
+async fn outbox_copies_are_kept_if_the_destination_of_a_stalled_message_is_deleted()
+-> anyhow::Result<()> {
+    assert_outbox_copies_are_kept(DeletedQueue::Destination).await
 }

@@ -152,7 +152,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         };
         // `None` stands for a queue that was created and deleted between two catalogues. It may belong to any tenant.
         let tenants_with_lost_queues: BTreeSet<Option<&TenantId>> = self
-            .queues_with_arrivals
+            .reached_queues
             .iter()
             .filter(|queue| !is_saved(queue))
             .map(|queue| owners.get(queue))
@@ -230,6 +230,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
                 for item in forwarded_items(state, *to, after) {
                     let key = (*to, source, item.number);
                     self.waiting_items.add(key);
+                    self.reached_queues.insert(to.queue);
                     stalled.push((key, messages::saved_item(state, to.queue, item)));
                 }
             }
@@ -275,7 +276,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         let with_arrivals = queues.iter().copied().filter(|queue| {
             is_fifo(state, *queue) && state.export(*queue).any(|message| message.has_moved)
         });
-        self.queues_with_arrivals.extend(with_arrivals);
+        self.reached_queues.extend(with_arrivals);
     }
 
     /// Adds the messages that have arrived in a partition since its last copy.
@@ -301,7 +302,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         let names = arrivals.iter().map(|(_, message)| message.name).collect();
         let bodies = self.store_bodies(state, names).await?;
         let queues = arrivals.iter().map(|(_, message)| QueueId(message.queue));
-        self.queues_with_arrivals.extend(queues);
+        self.reached_queues.extend(queues);
         self.list_by_generation(partition.0, arrivals.into_iter(), &bodies)
             .await
     }

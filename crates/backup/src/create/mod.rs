@@ -100,8 +100,8 @@ struct Run<'a, 'b, 'c, C> {
     late_outboxes: Vec<LateOutbox>,
     /// The forwarded messages that were copied from outboxes in any stage, and are not known to have arrived.
     waiting_items: WaitingItems,
-    /// The FIFO queues whose copies have a message from another queue.
-    queues_with_arrivals: BTreeSet<QueueId>,
+    /// The FIFO queues that a message from another queue has reached, or was on its way to.
+    reached_queues: BTreeSet<QueueId>,
     /// The number of forwarded messages that have arrived, and whose copies from outboxes are saved too.
     repeated_items: usize,
 }
@@ -194,7 +194,7 @@ pub async fn create(
             stalled_through: BTreeMap::new(),
             late_outboxes: Vec::new(),
             waiting_items: WaitingItems::default(),
-            queues_with_arrivals: BTreeSet::new(),
+            reached_queues: BTreeSet::new(),
             repeated_items: 0,
         };
         let mut created = run.run().await?;
@@ -266,7 +266,7 @@ impl<C: Cluster> Run<'_, '_, '_, C> {
         self.stalled_through.clear();
         self.late_outboxes.clear();
         self.waiting_items = WaitingItems::default();
-        self.queues_with_arrivals.clear();
+        self.reached_queues.clear();
         self.repeated_items = 0;
     }
 

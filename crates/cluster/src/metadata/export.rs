@@ -75,8 +75,11 @@ impl ClusterView {
             .read_bodies_while(&names, up_to(self.page_bytes()));
         for (position, body) in (0..).zip(read.await.bodies) {
             response.bodies.push(match body {
-// This replica got the body empty, because it was beyond repair.
-Ok((body, ())) if body.is_empty() => { response.corrupted.push(position); body }
+                // This replica got the body empty, because it was beyond repair.
+                Ok((body, ())) if body.is_empty() => {
+                    response.corrupted.push(position);
+                    body
+                }
                 Ok((body, ())) => without_digest(body),
                 Err(ReadError::Gone { .. }) => Bytes::new(),
                 Err(error) => {
