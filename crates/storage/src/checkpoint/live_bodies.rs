@@ -80,6 +80,15 @@ impl LiveSet {
             .any(|piece| ordinal >= piece.ordinal && ordinal - piece.ordinal < piece.count)
     }
 
+    /// Looks up ascending indexes faster than [`Self::contains`].
+    pub(crate) fn cursor(&self) -> LiveCursor<'_> {
+        LiveCursor {
+            reach: self.reach,
+            ahead: &self.pieces,
+            current: Vec::new(),
+        }
+    }
+
     /// The live names from one on, in order.
     pub(crate) fn names_from(
         &self,
@@ -118,6 +127,42 @@ impl LiveSet {
         ordinals.sort_unstable();
         ordinals.dedup();
         ordinals
+    }
+}
+
+/// A position in a [`LiveSet`] that only moves forwards. It passes each piece once.
+pub(crate) struct LiveCursor<'a> {
+    reach: u64,
+    /// The pieces that begin after the position.
+    ahead: &'a [LiveRun],
+    /// The pieces that contain the position, sorted by ordinal.
+    current: Vec<LiveRun>,
+}
+
+impl LiveCursor<'_> {
+    /// Moves to an index that is not below the previous index.
+    pub(crate) fn advance_to(&mut self, index: u64) {
+        let earliest = index.saturating_sub(self.reach);
+        let start = self
+            .ahead
+            .partition_point(|piece| piece.first_index < earliest);
+        let end = self
+            .ahead
+            .partition_point(|piece| piece.first_index <= index);
+        self.current.extend(&self.ahead[start..end]);
+        self.ahead = &self.ahead[end..];
+        self.current
+            .retain(|piece| piece.first_index + piece.entries > index);
+        self.current.sort_by_key(|piece| piece.ordinal);
+    }
+
+    /// Whether this body of the current index is live. No two runs of a checkpoint name the same body.
+    pub(crate) fn contains(&self, ordinal: u32) -> bool {
+        let end = self
+            .current
+            .partition_point(|piece| piece.ordinal <= ordinal);
+        let piece = self.current[..end].last();
+        piece.is_some_and(|piece| ordinal - piece.ordinal < piece.count)
     }
 }
 
@@ -239,6 +284,24 @@ mod tests {
             let listed: Vec<(u64, u32)> = live.names_from(low, 2).collect();
             let expected: Vec<(u64, u32)> = names.range((low, 2)..).copied().collect();
             prop_assert_eq!(listed, expected);
+        }
+
+        #[test]
+        fn a_cursor_agrees_with_a_plain_set(
+            runs in proptest::collection::vec(run(), 0..6),
+            steps in proptest::collection::vec(prop_oneof![0u64..3, 0u64..1500], 1..40),
+        ) {
+            let (runs, names) = disjoint(runs);
+            let live = LiveSet::new(&runs);
+            let mut cursor = live.cursor();
+            let mut index = 0;
+            for step in steps {
+                index += step;
+                cursor.advance_to(index);
+                for ordinal in 0..10 {
+                    prop_assert_eq!(cursor.contains(ordinal), names.contains(&(index, ordinal)));
+                }
+            }
         }
 
         #[test]

@@ -77,9 +77,9 @@ impl Policy {
 /// Why segments were not compacted.
 #[derive(Debug)]
 pub(crate) enum CompactError {
-    /// The segment holds something damaged, or too much.
+    /// The segment holds something damaged, or is damaged and holds too much.
     Unmovable(u64),
-    /// The copy of this segment alone would take about as much as the segment.
+    /// The copy of this segment alone would take about as much as the segment, or as the largest copy may take.
     Dense(u64),
     /// There is no space for the copies.
     Full,
@@ -109,21 +109,21 @@ struct Survivor {
 impl Survivor {
     /// Bytes that the copy takes, at most.
     fn cost(&self) -> u64 {
-        let ordinals = self
-            .bodies
-            .as_ref()
-            .map_or(0, |bodies| bodies.len() as u64 * 4);
         match &self.bodies {
             None => self.at.record_len(),
-            Some(bodies) => {
-                let bytes: u64 = bodies
-                    .iter()
-                    .map(|body| u64::from(body.line.length) + 8)
-                    .sum();
-                bytes + ordinals + 64
-            }
+            Some(bodies) => copy_bytes(bodies),
         }
     }
+}
+
+/// Bytes that a copy of these bodies of one entry takes, at most.
+pub(super) fn copy_bytes(bodies: &[BodyAt]) -> u64 {
+    let ordinals = bodies.len() as u64 * 4;
+    let bytes: u64 = bodies
+        .iter()
+        .map(|body| u64::from(body.line.length) + 8)
+        .sum();
+    bytes + ordinals + 64
 }
 
 /// Copies the survivors of the victims. Returns the cold segment, if anything survived, and the
@@ -150,8 +150,10 @@ pub(crate) fn compact(
                 // A larger copy may be had when the disk is not full.
                 return Err(if most < victim.bytes {
                     CompactError::Full
-                } else {
+                } else if anyway {
                     CompactError::Unmovable(victim.epoch())
+                } else {
+                    CompactError::Dense(victim.epoch())
                 });
             }
             break;

@@ -4,11 +4,12 @@
 //! when its group's durable purge mark has passed it. Both together are a group's **floor**: above
 //! it entries are needed whole, at or below it only the bodies that the checkpoint names.
 //!
-//! Victims are picked by estimates, upper bounds per (segment, group) that are renewed when a
-//! group's floor moves; nothing is kept per message. Only the copying itself looks at every entry.
+//! Victims are picked by estimates per (segment, group) that are renewed when a group's floor moves
+//! ([`live_parts`]); nothing is kept per message. The copying itself looks at every entry.
 
 mod abandoned;
 pub(crate) mod compact;
+mod live_parts;
 mod spares;
 
 use crate::checkpoint;
@@ -18,6 +19,7 @@ use crate::disk::space::SpaceLevel;
 use crate::log::shared::Shared;
 use crate::log::state::{Draining, Group};
 use crate::reclaim::compact::{CompactError, Policy};
+use crate::reclaim::live_parts::{GroupFloor, LiveParts};
 use crate::segment::group_index::Span;
 use crate::segment::record::Tag;
 use crate::segment::{Heat, LOG_DIR, Segment};
@@ -29,20 +31,9 @@ use std::sync::atomic::Ordering;
 
 /// So many small cold segments are merged even if that frees little.
 const MERGE_SMALL: usize = 4;
-/// So many cold segments are counted exactly in one run.
-const EXACT_PER_RUN: usize = 8;
-/// What framing costs per surviving body, roughly, in bytes.
-const FRAMING: u64 = 80;
 
 /// A group's floor: entries up to the index may go but for what the checkpoint names.
 pub(crate) type Floor = Option<(u64, LogId)>;
-
-/// Of the entries up to an index, at most so many bodies are live.
-#[derive(Clone, Copy)]
-struct Bound {
-    upto: u64,
-    bodies: u64,
-}
 
 /// The reclaimer's own state.
 #[derive(Default)]
@@ -51,17 +42,15 @@ pub(crate) struct Reclaimer {
     floors: BTreeMap<GroupId, Floor>,
     /// The segments that the estimates were made for.
     seen: BTreeSet<u64>,
-    /// Upper bounds of what is live.
-    live: BTreeMap<(u64, GroupId), Bound>,
-    /// Cold segments whose estimate is a guess, to be counted.
-    guessed: BTreeSet<u64>,
+    /// The estimates.
+    live: LiveParts,
     /// Segments that cannot be copied: something in them is damaged.
     unmovable: BTreeSet<u64>,
     /// What was repaired when that was found.
     repaired: u64,
     /// Whether the log could have stranded entries at the last pass.
     was_salvaged: bool,
-    /// Segments that turned out to be full of what is needed; until a floor moves in them.
+    /// Segments that turned out to be full of what is needed; until the floor of one of their groups moves, or a group is dropped.
     dense: BTreeSet<u64>,
     /// Segments that cannot even be shrunk for the current install; until a floor moves in them.
     unshrinkable: BTreeSet<u64>,
@@ -110,7 +99,8 @@ impl Reclaimer {
         spares::free_urgent(shared)?;
         // Much to reclaim takes long, and the disk may fill meanwhile.
         shared.check_space();
-        Ok(freed || compacted)
+        let has_urgent_measurements = self.live.has_pending() && !shared.has_room();
+        Ok(freed || compacted || has_urgent_measurements)
     }
 
     /// Recounts the groups whose floor moved, and returns the sealed segments, oldest first, and a
@@ -133,8 +123,7 @@ impl Reclaimer {
             (shared.files.mint(), floors, segments)
         };
         let epochs: BTreeSet<u64> = segments.iter().map(|segment| segment.epoch()).collect();
-        self.live.retain(|(epoch, _), _| epochs.contains(epoch));
-        self.guessed.retain(|epoch| epochs.contains(epoch));
+        self.live.retain(&epochs);
         self.unmovable.retain(|epoch| epochs.contains(epoch));
         shared.damage.keep_suspects(|epoch| epochs.contains(&epoch));
         let repaired = shared.damage.repaired();
@@ -142,6 +131,9 @@ impl Reclaimer {
             self.unmovable.clear();
         }
         self.dense.retain(|epoch| epochs.contains(epoch));
+        if self.floors.keys().any(|group| !floors.contains_key(group)) {
+            self.dense.clear();
+        }
         for (group, floor) in &floors {
             let moved = self.floors.get(group) != Some(floor);
             let Some((index, oldest)) = floor else {
@@ -161,69 +153,28 @@ impl Reclaimer {
             }
             if let Some(names) = names(shared, *group, *oldest) {
                 let live = LiveSet::new(&names.live);
-                unknown
-                    .iter()
-                    .for_each(|s| self.estimate(s, *group, *index, &live));
+                let floor = GroupFloor {
+                    group: *group,
+                    index: *index,
+                    live: &live,
+                };
+                for segment in unknown {
+                    self.live.estimate(segment, &floor);
+                }
             }
         }
+        let policy_of = |group| policy(shared, group, floors.get(&group).copied());
+        self.live.measure(shared, &segments, policy_of);
         self.floors = floors;
         self.seen = epochs;
-        self.count_exactly(shared, &segments);
         (tag, segments)
-    }
-
-    fn estimate(&mut self, segment: &Segment, group: GroupId, floor: u64, live: &LiveSet) {
-        let Some(span) = segment.spans.get(&group).filter(|span| span.low <= floor) else {
-            return;
-        };
-        let upto = span.high.min(floor);
-        let mut bodies = live.count(span.low, upto);
-        // Other cold segments may hold the bodies that were counted here.
-        if segment.heat == Heat::Cold && bodies > 0 {
-            self.guessed.insert(segment.epoch());
-        }
-        // A body that was not live never is again, but only up to the index that was counted.
-        let before = self.live.get(&(segment.epoch(), group));
-        if let Some(before) = before.filter(|before| before.upto == upto) {
-            bodies = bodies.min(before.bodies);
-        }
-        let bodies = bodies.min(span.bodies);
-        self.live
-            .insert((segment.epoch(), group), Bound { upto, bodies });
-    }
-
-    fn count_exactly(&mut self, shared: &Shared, segments: &[Arc<Segment>]) {
-        let epochs: Vec<u64> = self.guessed.iter().copied().take(EXACT_PER_RUN).collect();
-        for segment in segments.iter().filter(|s| epochs.contains(&s.epoch())) {
-            self.guessed.remove(&segment.epoch());
-            for (group, span) in &segment.spans {
-                let policy = self.policy(shared, *group);
-                let Policy::KeepLive { floor, .. } = &policy else {
-                    continue;
-                };
-                // What cannot be read stays a guess, which is an upper bound.
-                let section = shared.section(segment, *group).ok().flatten();
-                let Some(entries) = section.and_then(|section| section.all()) else {
-                    continue;
-                };
-                let below = entries.iter().filter(|at| at.id.index <= *floor);
-                let bodies = below
-                    .map(|at| policy.surviving_bodies(at).len() as u64)
-                    .sum();
-                let bound = Bound {
-                    upto: span.high.min(*floor),
-                    bodies,
-                };
-                self.live.insert((segment.epoch(), *group), bound);
-            }
-        }
     }
 
     fn policy(&self, shared: &Shared, group: GroupId) -> Policy {
         policy(shared, group, self.floors.get(&group).copied())
     }
 
-    /// The bytes of a segment that are needed, at most; none if it is free.
+    /// The estimated bytes of a segment that are needed; none if it is free.
     fn needed(&self, segment: &Segment) -> Option<u64> {
         let groups = segment.spans.iter();
         groups
@@ -231,30 +182,22 @@ impl Reclaimer {
             .reduce(|a, b| a + b)
     }
 
-    /// The bytes of a group's part that are needed, at most; none if nothing is.
+    /// The estimated bytes of a group's part that are needed; none if nothing is.
     fn needed_by(&self, epoch: u64, group: GroupId, span: &Span) -> Option<u64> {
         let Some((floor, _)) = self.floors.get(&group)? else {
             return Some(span.bytes);
         };
-        let bodies = if span.low > *floor {
-            0
-        } else {
-            let upto = span.high.min(*floor);
-            let bound = self
-                .live
-                .get(&(epoch, group))
-                .filter(|bound| bound.upto == upto);
-            // Not counted: everything may be needed.
-            let Some(bound) = bound else {
-                return Some(span.bytes);
-            };
-            bound.bodies
+        if span.low > *floor {
+            return Some(span.bytes);
+        }
+        // Not counted: everything may be needed.
+        let Some(part) = self.live.get(epoch, group, span.high.min(*floor)) else {
+            return Some(span.bytes);
         };
-        if span.high <= *floor && bodies == 0 {
+        if span.high <= *floor && part.is_empty() {
             return None;
         }
-        let average = span.body_bytes / span.bodies.max(1) + FRAMING;
-        Some((span.bytes_above(Some(*floor)) + bodies * average).min(span.bytes))
+        Some(part.bytes.min(span.bytes))
     }
 
     /// Whether nothing in a segment is needed. One whose footer has holes may hold more than is listed.
@@ -341,6 +284,9 @@ impl Reclaimer {
             }
             Err(CompactError::Dense(epoch)) => {
                 self.dense.insert(epoch);
+                if let Some(segment) = shared.state().sealed.get(&epoch) {
+                    self.live.request_measurement(segment);
+                }
                 Ok(true)
             }
             Err(CompactError::Full) => Ok(false),

@@ -15,6 +15,7 @@ mod freeing;
 mod full_disk;
 mod growth;
 mod install_space;
+mod mixed_sizes;
 mod replicas;
 mod salvage;
 mod small_volumes;
