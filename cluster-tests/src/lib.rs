@@ -6,6 +6,7 @@ pub mod applied_entries;
 pub mod assertions;
 pub mod fifo_messages;
 pub mod forgotten_time;
+pub mod late_log_time;
 pub mod operator;
 pub mod owner_calls;
 pub mod process;

@@ -36,6 +36,7 @@ use super::replicas;
 use super::router_polls::RouterPolls;
 use super::runner::{FIRED, Outcome};
 use super::site::{Site, Topology, simulation};
+use super::skipped_sleep::{SkippedSleep, Step};
 use super::status::{Health, Monitor, Stalls};
 use super::tenants::Load;
 use super::variation;
@@ -137,6 +138,7 @@ struct Run<'a> {
     place: Place,
     monitor: Monitor,
     stalls: Stalls,
+    skipped_sleep: SkippedSleep,
     /// The latest status. It is read again until it is healthy.
     health: Health,
     steps: u64,
@@ -362,6 +364,7 @@ impl<'a> Run<'a> {
             place,
             monitor: Monitor::add(sim),
             stalls: Stalls::default(),
+            skipped_sleep: SkippedSleep::default(),
             health: Ok(()),
             steps: 0,
             compared: 0,
@@ -382,6 +385,11 @@ impl<'a> Run<'a> {
         self.faults
             .apply_due(sim, |sim, server, change| place.change(sim, server, change));
         place.watch(sim, &mut self.faults);
+        self.skipped_sleep.observe(&Step {
+            now: sim.elapsed(),
+            slept: place.slept(),
+            machines: &place.all(),
+        });
         self.steps += 1;
         if self.steps.is_multiple_of(COMPARISON_STEPS) {
             self.compared += replicas::compare(&place.all());
@@ -401,6 +409,8 @@ impl<'a> Run<'a> {
             self.monitor.allow_recovery();
             self.forget_health();
         }
+        self.monitor
+            .set_may_accept_jump(self.skipped_sleep.is_caused_by_late_heartbeat());
         if is_stalled || self.health.is_err() {
             self.monitor.request(sim, &self.place);
         }

@@ -62,6 +62,7 @@ mod runner;
 mod scenarios;
 mod shape;
 mod site;
+mod skipped_sleep;
 mod spread_changes;
 mod status;
 mod tenants;

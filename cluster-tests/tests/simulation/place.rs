@@ -154,6 +154,11 @@ impl Place {
         machines.filter(|machine| !machine.is_router()).collect()
     }
 
+    /// How long all machines have slept, in total.
+    pub fn slept(&self) -> Duration {
+        self.slept.total()
+    }
+
     /// Now, on the clock of the history.
     fn now(&self, sim: &Sim<'_>) -> Duration {
         sim.elapsed() + self.slept.total()

@@ -1,5 +1,6 @@
 //! The product's ports to network and time, over the simulation.
 
+use std::cell::Cell;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::atomic::AtomicBool;
@@ -175,6 +176,19 @@ impl Slept {
     }
 }
 
+thread_local! {
+    /// The time of the simulation during [`read_clocks_at`]. Turmoil tells its time only to a host that is running.
+    static TIME_BETWEEN_STEPS: Cell<Duration> = const { Cell::new(Duration::ZERO) };
+}
+
+/// Lets `read` use the nodes' clocks between two steps of the simulation, whose time is `now`.
+pub fn read_clocks_at<T>(now: Duration, read: impl FnOnce() -> T) -> T {
+    TIME_BETWEEN_STEPS.set(now);
+    let result = read();
+    TIME_BETWEEN_STEPS.set(Duration::ZERO);
+    result
+}
+
 /// A machine's clocks; they outlive its processes.
 pub struct MachineClocks {
     state: Mutex<Showing>,
@@ -236,7 +250,7 @@ impl MachineClocks {
 
     /// The time of the simulation, as far as the clocks follow it.
     fn now(&self) -> Duration {
-        let now = turmoil::sim_elapsed().unwrap_or_default();
+        let now = turmoil::sim_elapsed().unwrap_or_else(|| TIME_BETWEEN_STEPS.get());
         self.lock().stopped_at.map_or(now, |at| at.min(now))
     }
 

@@ -35,6 +35,9 @@ const RECOVERY_ADVICE: &str = "too few intact replicas";
 /// How a status reports that a group holds the time of day from before a failover or an outage.
 const HELD_TIME: &str = "after an outage, the wall clocks are";
 
+/// How the status describes a jump ahead that a leader holds.
+const HELD_JUMP: &str = "s ahead; the cluster keeps its previous time";
+
 /// The advice applies only to a problem that lasts, so the operator follows it after this many statuses in a row.
 const ADVICES_NEEDED: u32 = 3;
 
@@ -53,6 +56,7 @@ pub struct Monitor {
     request: Rc<Cell<Option<Request>>>,
     response: Rc<Cell<Option<Health>>>,
     recovery: Rc<Cell<Recovery>>,
+    may_accept_jump: bool,
     requests: usize,
 }
 
@@ -61,6 +65,7 @@ struct Request {
     /// See [`Place::failed_disks`].
     failed_disks: BTreeSet<u64>,
     may_accept_time: bool,
+    may_accept_jump: bool,
 }
 
 #[derive(Clone, Copy, Default)]
@@ -94,6 +99,7 @@ impl Monitor {
             request: Rc::default(),
             response: Rc::default(),
             recovery: Rc::default(),
+            may_accept_jump: false,
             requests: 0,
         };
         let request = Rc::clone(&monitor.request);
@@ -122,6 +128,7 @@ impl Monitor {
                 server: servers[self.requests % servers.len()],
                 failed_disks: place.failed_disks().clone(),
                 may_accept_time: place.has_wrong_clock_at_bootstrap(),
+                may_accept_jump: self.may_accept_jump,
             }));
             sim.bounce(MONITOR);
         }
@@ -129,6 +136,11 @@ impl Monitor {
 
     pub fn allow_recovery(&self) {
         self.recovery.set(Recovery::Allowed { advices: 0 });
+    }
+
+    /// Sets whether the operator accepts a held jump ahead of the wall clocks.
+    pub fn set_may_accept_jump(&mut self, may_accept: bool) {
+        self.may_accept_jump = may_accept;
     }
 
     /// Returns each response once.
@@ -144,7 +156,10 @@ async fn operate(request: &Request, recovery: &Cell<Recovery>) -> Health {
         recovery.set(Recovery::Allowed { advices: 0 });
     }
     let health = health(request).await;
-    if request.may_accept_time && health.as_ref().is_err_and(|text| text.contains(HELD_TIME)) {
+    let reports = |problem| health.as_ref().is_err_and(|text| text.contains(problem));
+    if (request.may_accept_time && reports(HELD_TIME))
+        || (request.may_accept_jump && reports(HELD_JUMP))
+    {
         accept_time(request.server).await;
     }
     if let Recovery::Allowed { advices } = recovery.get() {
