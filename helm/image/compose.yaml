@@ -4,7 +4,7 @@
 name: hikyaku
 # All share one network namespace, because peer and admin ports work without TLS only on loopback.
 x-server: &server
-  image: hikyaku:0.34.9
+  image: hikyaku:0.34.10
   network_mode: service:network
   read_only: true
   restart: unless-stopped

@@ -3850,6 +3850,9 @@ pub struct AppendResponse {
     /// the time of day at that T
     #[prost(uint64, tag = "6")]
     pub noted_day_ms: u64,
+    /// the term of the leader that believed_time_ms comes from; 0: not told
+    #[prost(uint64, tag = "7")]
+    pub believed_term: u64,
     #[prost(oneof = "append_response::Result", tags = "1, 2, 3")]
     pub result: ::core::option::Option<append_response::Result>,
 }

@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 spec:
   podSelector:
     matchLabels:
@@ -34,8 +34,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     eks.amazonaws.com/role-arn: arn:aws:iam::111122223333:role/backups
 automountServiceAccountToken: false
@@ -52,8 +52,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 spec:
   schedule: "17 * * * *"
   timeZone: "Europe/Berlin"
@@ -100,7 +100,7 @@ spec:
                 - check-export
                 - --file=/etc/sealing/sealing.key
                 - --checksum=0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef
-              image: hikyaku:0.34.9
+              image: hikyaku:0.34.10
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               resources:
@@ -118,7 +118,7 @@ spec:
                 - --namespace=letters
                 - --name=queues
                 - wait
-              image: hikyaku:0.34.9
+              image: hikyaku:0.34.10
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               resources:
@@ -156,7 +156,7 @@ spec:
               envFrom:
               - secretRef:
                   name: store
-              image: hikyaku:0.34.9
+              image: hikyaku:0.34.10
               imagePullPolicy: IfNotPresent
               resources:
                 limits:
@@ -202,7 +202,7 @@ spec:
               envFrom:
               - secretRef:
                   name: store
-              image: hikyaku:0.34.9
+              image: hikyaku:0.34.10
               imagePullPolicy: IfNotPresent
               resources:
                 limits:

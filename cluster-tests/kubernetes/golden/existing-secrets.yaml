@@ -9,8 +9,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 spec:
   podSelector:
     matchLabels:
@@ -45,8 +45,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 spec:
   podSelector:
     matchLabels:
@@ -66,8 +66,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -100,8 +100,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 spec:
   maxUnavailable: 1
   # A pod that cannot start must not block draining its host.
@@ -124,8 +124,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 spec:
   maxUnavailable: 1
   # A pod that cannot start must not block draining its host.
@@ -147,8 +147,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -165,8 +165,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -183,8 +183,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 type: Opaque
 
 ---
@@ -198,8 +198,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 data:
   hikyaku.toml: |
     
@@ -230,8 +230,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -251,8 +251,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -282,8 +282,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -302,8 +302,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     argocd.argoproj.io/sync-options: Prune=false
     kustomize.toolkit.fluxcd.io/prune: disabled
@@ -322,8 +322,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 spec:
   selector:
     app.kubernetes.io/name: hikyaku
@@ -344,8 +344,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 spec:
   type: ClusterIP
   selector:
@@ -370,8 +370,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 spec:
   clusterIP: None
   publishNotReadyAddresses: true
@@ -395,8 +395,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     checkov.io/skip1: CKV_K8S_38=the controller uses the Kubernetes API
     checkov.io/skip2: CKV_K8S_8=it has no port, and each of its requests has a timeout
@@ -479,8 +479,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 spec:
   replicas: 2
   strategy:
@@ -630,8 +630,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     checkov.io/skip1: CKV_K8S_38=the preStop hook reads this StatefulSet and its pods
     hikyaku/waits-for-quorum: "true"
@@ -831,8 +831,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     checkov.io/skip1: CKV_K8S_35=the command takes its secret from the environment alone
     checkov.io/skip2: CKV_K8S_8=it runs once
@@ -889,8 +889,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     checkov.io/skip1: CKV_K8S_38=the check uses the Kubernetes API
     helm.sh/hook: post-install,post-upgrade
@@ -952,8 +952,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
   annotations:
     helm.sh/hook: pre-upgrade,pre-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded

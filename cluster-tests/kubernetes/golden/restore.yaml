@@ -8,8 +8,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 automountServiceAccountToken: false
 
 ---
@@ -18,15 +18,15 @@ apiVersion: batch/v1
 kind: Job
 # Jobs are immutable, so each change needs a new name.
 metadata:
-  name: "queues-restore-dc2169e4"
+  name: "queues-restore-3bb5f0a5"
   namespace: "letters"
   labels:
     app.kubernetes.io/component: restore
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 spec:
   backoffLimit: 2
   template:
@@ -55,7 +55,7 @@ spec:
             - --namespace=letters
             - --name=queues
             - wait
-          image: hikyaku:0.34.9
+          image: hikyaku:0.34.10
           imagePullPolicy: IfNotPresent
           terminationMessagePolicy: FallbackToLogsOnError
           resources:
@@ -81,7 +81,7 @@ spec:
             value: /etc/hikyaku/admin.token
           - name: HIKYAKU_ADMIN_CA_FILE
             value: /etc/hikyaku/ca.crt
-          image: hikyaku:0.34.9
+          image: hikyaku:0.34.10
           imagePullPolicy: IfNotPresent
           resources:
             limits:
@@ -124,8 +124,8 @@ metadata:
     app.kubernetes.io/instance: queues
     app.kubernetes.io/managed-by: Helm
     app.kubernetes.io/name: hikyaku
-    app.kubernetes.io/version: 0.34.9
-    helm.sh/chart: hikyaku-0.34.9
+    app.kubernetes.io/version: 0.34.10
+    helm.sh/chart: hikyaku-0.34.10
 spec:
   schedule: "17 * * * *"
   # A partly restored cluster must not become the latest backup.
@@ -169,7 +169,7 @@ spec:
                 - --namespace=letters
                 - --name=queues
                 - wait
-              image: hikyaku:0.34.9
+              image: hikyaku:0.34.10
               imagePullPolicy: IfNotPresent
               terminationMessagePolicy: FallbackToLogsOnError
               resources:
@@ -198,7 +198,7 @@ spec:
                 value: /etc/hikyaku/admin.token
               - name: HIKYAKU_ADMIN_CA_FILE
                 value: /etc/hikyaku/ca.crt
-              image: hikyaku:0.34.9
+              image: hikyaku:0.34.10
               imagePullPolicy: IfNotPresent
               resources:
                 limits:
@@ -234,7 +234,7 @@ spec:
                 value: /etc/hikyaku/admin.token
               - name: HIKYAKU_ADMIN_CA_FILE
                 value: /etc/hikyaku/ca.crt
-              image: hikyaku:0.34.9
+              image: hikyaku:0.34.10
               imagePullPolicy: IfNotPresent
               resources:
                 limits:

@@ -6,7 +6,8 @@
 //! it. A follower remembers the last log time it heard, and when, so its estimate is at most the leader's. A
 //! failover can therefore delay log time by the latency between nodes. A new leader starts from its own
 //! estimate and those of its followers. Where they differ by more than
-//! [`AGREED_US`], it takes the lower median, so that no single machine's clock moves log time.
+//! [`point::AGREED_US`], it takes the lower median, so that no single machine's clock moves log time ahead.
+//! Neither can an estimate from before the previous failover.
 //!
 //! After a stop of the whole cluster no node has heard a log time. It then goes on from what the replicas
 //! noted in their volumes (see `node/log_time_notes.rs`), or from the last applied entry. `outage` decides
@@ -32,7 +33,7 @@ use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 
 use hikyaku_queue::{Feature, LATEST_LOG_TIME};
-use hikyaku_raft::{DatedTime, FollowerClock, GroupClock};
+use hikyaku_raft::{BelievedTime, DatedTime, FollowerClock, GroupClock};
 use hikyaku_tasks::Mutex;
 use smallvec::SmallVec;
 
@@ -40,7 +41,7 @@ use crate::ports::Clock;
 use day_offset::{DayOffset, WallClocks};
 use other::Other;
 use outage::{Outage, SHORT_OUTAGE_MS_MAX, offset_of};
-use point::{AGREED_US, Point, micros};
+use point::{Point, micros};
 
 /// How far a replica's estimate may be ahead of a log time that it hears, since clocks run at different
 /// rates, in microseconds.
@@ -76,9 +77,8 @@ pub struct LogClock {
 struct State {
     /// The latest log time that was heard, or led with.
     known: Option<Point>,
-    /// The term of the leader that was last heard.
-    heard_term: Option<u64>,
-    /// The elapsed time since which its messages have been behind the estimate, and their least lag in microseconds.
+    /// The elapsed time since which the messages of that log time's leader have been behind the estimate, and their least
+    /// lag in microseconds.
     late: Option<(Duration, u64)>,
     /// What the volume had noted at the start. Counts only while no log time was heard.
     noted: DatedTime,
@@ -165,7 +165,11 @@ impl LogClock {
         let time_us = agreed_us
             .unwrap_or(resumed_ms * 1_000)
             .max(applied.time_ms.saturating_mul(1_000));
-        state.known = Some(Point { time_us, at: now });
+        state.known = Some(Point {
+            time_us,
+            at: now,
+            term: logged.term,
+        });
         state.leading = true;
         // A replica that was restarted during a held step must go on holding it.
         if state.day_offset.confirmed_ms().is_none()
@@ -253,6 +257,13 @@ impl LogClock {
         let now = self.clock.elapsed();
         let known = self.lock().known;
         known.map(|known| known.extended_to(now) / 1_000)
+    }
+
+    /// Log time now, if it comes from the leader of `term`. A replica that was just elected has only an earlier
+    /// leader's time, which other nodes must not take for the time of the new term.
+    pub fn time_of_term_ms(&self, term: u64) -> Option<u64> {
+        let known = self.lock().known.filter(|known| known.term == term)?;
+        Some(known.extended_to(self.clock.elapsed()) / 1_000)
     }
 
     /// The time of day minus log time, in milliseconds. It stays the same until the median of the wall clocks
@@ -405,7 +416,9 @@ impl LogClock {
         let estimate_us = state.known.map_or(0, |known| known.extended_to(now));
         let mut lag_us = estimate_us.saturating_sub(heard_us.saturating_add(AHEAD_US));
         let earlier = state.late.take();
-        if state.heard_term.replace(term) == Some(term) && lag_us > 0 {
+        // The first message of a term counts in full, even if it may be late. Its sender may have started behind this
+        // estimate, and the sender's timers would end early under a later leader that kept the estimate.
+        if state.known.is_some_and(|known| known.term == term) && lag_us > 0 {
             let (since, least_us) = earlier.unwrap_or((now, lag_us));
             let heard_at = state.known.map_or(now, |known| known.at);
             let drift_us = micros(now.saturating_sub(heard_at)).div_ceil(DRIFT_PERIOD_US);
@@ -418,7 +431,11 @@ impl LogClock {
             }
         }
         let time_us = heard_us.max(estimate_us.saturating_sub(lag_us));
-        state.known = Some(Point { time_us, at: now });
+        state.known = Some(Point {
+            time_us,
+            at: now,
+            term,
+        });
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
@@ -447,17 +464,11 @@ impl State {
         (known.extended_to(now) / 1_000).saturating_add_signed(offset_ms)
     }
 
-    /// The latest log time that agrees with the median of the replicas' estimates, in microseconds; `None`
-    /// when none was heard.
+    /// The log time with which a new leader continues, in microseconds; `None` when none was heard.
     fn agreed(&self, now: Duration) -> Option<u64> {
         let others = self.others.values().filter_map(|other| other.estimate);
-        let points = others.chain(self.known);
-        let mut times: Vec<u64> = points.map(|point| point.extended_to(now)).collect();
-        if times.is_empty() {
-            return None;
-        }
-        let latest = lower_median(&mut times).saturating_add(AGREED_US);
-        times.into_iter().filter(|time| *time <= latest).max()
+        let estimates: Vec<Point> = others.chain(self.known).collect();
+        point::agreed_us(&estimates, now)
     }
 
     /// `None` without a log time or a confirmed offset.
@@ -466,12 +477,6 @@ impl State {
         let day_ms = time_ms.saturating_add_signed(self.day_offset.confirmed_ms()?);
         Some(DatedTime { time_ms, day_ms })
     }
-}
-
-/// The median; of an even number of values, the lower one of the two in the middle.
-fn lower_median(values: &mut [u64]) -> u64 {
-    values.sort_unstable();
-    values[(values.len() - 1) / 2]
 }
 
 impl GroupClock for LogClock {
@@ -498,8 +503,13 @@ impl GroupClock for LogClock {
         }
     }
 
-    fn believed_time_ms(&self) -> u64 {
-        self.now_ms().unwrap_or(0)
+    fn believed_time(&self) -> BelievedTime {
+        let now = self.clock.elapsed();
+        let known = self.lock().known;
+        known.map_or_default(|known| BelievedTime {
+            time_ms: known.extended_to(now) / 1_000,
+            term: known.term,
+        })
     }
 
     fn noted_time(&self) -> DatedTime {

@@ -44,7 +44,9 @@ pub use group::{
 /// A run of live bodies, as [`Machine::live_runs`] gives them; why a body cannot be read; and the space on
 /// a node's disk.
 pub use hikyaku_storage::{DiskSpace, DiskState, LiveRun, ReadError, SpaceLevel};
-pub use machine::{DatedTime, Encoder, FollowerClock, GroupClock, Machine, MachineError};
+pub use machine::{
+    BelievedTime, DatedTime, Encoder, FollowerClock, GroupClock, Machine, MachineError,
+};
 pub use members::view::{Members, Replica};
 pub use members::{MembersError, TransferError, VoterGoal};
 pub use node::RaftNode;

@@ -74,13 +74,22 @@ pub struct DatedTime {
     pub day_ms: u64,
 }
 
+/// A replica's estimate of the log time.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct BelievedTime {
+    /// The log time; 0 when the replica has received none since its start.
+    pub time_ms: u64,
+    /// The term of the leader whose log time the estimate continues. Releases before 0.34.10 report 0.
+    pub term: u64,
+}
+
 /// What a follower's clocks show, as it answers an append request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct FollowerClock {
     /// Its wall clock, milliseconds since the epoch.
     pub wall_clock_ms: u64,
-    /// Its estimate of the log time; 0 when it has received none since its start.
-    pub believed_time_ms: u64,
+    /// Its estimate of the log time.
+    pub believed: BelievedTime,
     /// See [`GroupClock::noted_time`].
     pub noted: DatedTime,
     /// The time from the request to the response. The follower read its clocks at some moment of that time.
@@ -98,9 +107,8 @@ pub trait GroupClock: Send + Sync + 'static {
     /// The log time of the leader of `term` was just received.
     fn heard_leader(&self, term: u64, time: DatedTime);
 
-    /// This replica's estimate of the log time, which it sends to the leader. 0 when it has received none
-    /// since its start.
-    fn believed_time_ms(&self) -> u64;
+    /// This replica's estimate of the log time, which it sends to the leader.
+    fn believed_time(&self) -> BelievedTime;
 
     /// The latest log time whose time of day this replica knows, for a leader that knows neither. After a stop of the
     /// whole cluster it is the one that the volume had noted.

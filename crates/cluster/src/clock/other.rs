@@ -33,7 +33,7 @@ impl Other {
         log_time: Option<Point>,
         previous: Option<&Self>,
     ) -> Self {
-        let estimate = Point::heard(clock.believed_time_ms, at);
+        let estimate = Point::heard(clock.believed, at);
         let age_ms = estimate.zip(log_time).map(|(estimate, log_time)| {
             log_time.extended_to(at).saturating_sub(estimate.time_us) / 1_000
         });

@@ -19,6 +19,8 @@ pub struct LoggedTime {
     pub held: HeldTime,
     /// The format level at which the next entry is written.
     pub level: FormatLevel,
+    /// The term in which the next entry is written.
+    pub term: u64,
 }
 
 /// What a new leader knows about an outage, besides the replicas' notes.

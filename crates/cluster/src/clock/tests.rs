@@ -1,4 +1,5 @@
 mod late_responses;
+mod missed_failovers;
 mod outages;
 
 use hikyaku_queue::{FormatLevel, HeldTime, STEP_MS_MAX};
@@ -48,7 +49,10 @@ fn clock_at(wall_ms: u64) -> (Arc<Hands>, LogClock) {
 fn follower(wall_clock_ms: u64, believed_time_ms: u64) -> FollowerClock {
     FollowerClock {
         wall_clock_ms,
-        believed_time_ms,
+        believed: BelievedTime {
+            time_ms: believed_time_ms,
+            term: 1,
+        },
         noted: DatedTime::default(),
         round_trip: Duration::ZERO,
     }
@@ -58,7 +62,7 @@ fn follower(wall_clock_ms: u64, believed_time_ms: u64) -> FollowerClock {
 fn restarted(wall_clock_ms: u64, time_ms: u64, day_ms: u64) -> FollowerClock {
     FollowerClock {
         wall_clock_ms,
-        believed_time_ms: 0,
+        believed: BelievedTime::default(),
         noted: DatedTime { time_ms, day_ms },
         round_trip: Duration::ZERO,
     }
@@ -74,6 +78,7 @@ fn applied(time_ms: u64) -> LoggedTime {
         applied: undated(time_ms),
         held: HeldTime::default(),
         level: FormatLevel::LATEST,
+        term: 1,
     }
 }
 
@@ -189,7 +194,7 @@ fn a_restarted_leader_holds_the_step_that_its_followers_hold() {
         let (_, clock) = clock_at(YEAR_MS + HOUR_MS);
         let response = FollowerClock {
             noted,
-            ..follower(YEAR_MS + HOUR_MS, other.believed_time_ms())
+            ..follower(YEAR_MS + HOUR_MS, other.believed_time().time_ms)
         };
         clock.heard_follower(2, response);
         clock.lead(applied(19_000));

@@ -77,7 +77,7 @@ impl Controller {
     /// Runs until it is dropped or the replica is closed.
     pub async fn run(self) {
         // A predecessor may have failed while it served.
-        self.view.control.set_serving(false);
+        self.view.control.set_serving(None);
         let mut leadership = self.group.watch_leadership();
         let mut serving = None;
         loop {
@@ -86,7 +86,7 @@ impl Controller {
             // have been in between.
             if serving.is_some_and(|term| !now.serving || term != now.term) {
                 serving = None;
-                self.view.control.set_serving(false);
+                self.view.control.set_serving(None);
                 tracing::info!(term = now.term, "lost metadata leadership");
             }
             if now.serving && serving.is_none() {
@@ -95,7 +95,7 @@ impl Controller {
                     continue;
                 }
                 serving = Some(now.term);
-                self.view.control.set_serving(true);
+                self.view.control.set_serving(serving);
                 tracing::info!(term = now.term, "became metadata leader");
             }
             // Work that is cut off here is found again in the replicated state.

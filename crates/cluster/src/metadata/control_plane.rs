@@ -151,8 +151,9 @@ impl ControlPlane {
         }
     }
 
-    /// Begins or ends to lead the log time of the metadata.
-    pub fn set_serving(&self, serving: bool) {
+    /// Begins to lead the log time of the metadata in `term`, or stops leading it.
+    pub fn set_serving(&self, term: Option<u64>) {
+        let serving = term.is_some();
         if serving {
             // A recovery can make a diverged replica the leader before the volume monitor notices.
             self.route.set_diverged(false);
@@ -164,9 +165,9 @@ impl ControlPlane {
                 );
             }
         }
-        match self.with_metadata(logged_time) {
-            Some(logged) if serving => self.route.clock().lead(logged),
-            Some(_) | None => self.route.clock().follow(),
+        match term.and_then(|term| self.with_metadata(|metadata| logged_time(metadata, term))) {
+            Some(logged) => self.route.clock().lead(logged),
+            None => self.route.clock().follow(),
         }
         self.serving.send_replace(serving);
         self.notifier.notify();
@@ -506,7 +507,7 @@ impl ControlPlane {
     }
 }
 
-fn logged_time(metadata: &Metadata) -> LoggedTime {
+fn logged_time(metadata: &Metadata, term: u64) -> LoggedTime {
     let level = metadata.formats();
     let mut applied = DatedTime {
         time_ms: metadata.now(),
@@ -521,6 +522,7 @@ fn logged_time(metadata: &Metadata) -> LoggedTime {
         applied,
         held: metadata.held_time(),
         level,
+        term,
     }
 }
 

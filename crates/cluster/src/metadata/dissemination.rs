@@ -183,7 +183,7 @@ impl Dissemination {
             leads.then(|| wire::Led {
                 group: route.group(),
                 term: leadership.term,
-                now_ms: route.now_ms().unwrap_or(0),
+                now_ms: route.clock().time_of_term_ms(leadership.term).unwrap_or(0),
                 crowded: replica.is_crowded(),
             })
         });

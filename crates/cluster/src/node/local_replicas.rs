@@ -531,6 +531,7 @@ impl LocalReplicas {
             raft: Arc::clone(&self.raft),
             clock: Arc::clone(route.clock()),
             view: Arc::clone(&self.view),
+            notifier: self.dissemination.notifier.clone(),
             limits: self.settings.limits,
         };
         let restart = (parts.clone(), Arc::clone(route));

@@ -58,6 +58,7 @@ use crate::limits::memory_budget::MemoryShare;
 use crate::load::{WorkMeter, work_of};
 use crate::metadata::cluster_view::ClusterView;
 use crate::metadata::control_plane::{ControlUnavailable, Description};
+use crate::metadata::notifier::ChangeNotifier;
 use crate::router::leader_table::GroupRoute;
 use crate::state_machines::PartitionMachine;
 
@@ -117,6 +118,7 @@ pub struct LeaderTask {
     limits: PartitionLimits,
     memory: MemoryShare,
     view: Arc<ClusterView>,
+    notifier: ChangeNotifier,
     return_path: Arc<dyn ReturnPath>,
     calls: mpsc::Receiver<Call>,
     leadership: watch::Receiver<Leadership>,
@@ -176,6 +178,8 @@ pub struct LeaderTaskParts {
     pub limits: PartitionLimits,
     /// What the tasks of the node share.
     pub view: Arc<ClusterView>,
+    /// Wakes the watches of other nodes, whose responses carry the log time of a new leader.
+    pub notifier: ChangeNotifier,
 }
 
 impl LeaderTask {
@@ -214,6 +218,7 @@ impl LeaderTask {
             limits: parts.limits,
             memory: parts.view.memory.share(),
             view: parts.view,
+            notifier: parts.notifier,
             return_path,
             calls,
             serving: false,
@@ -331,6 +336,7 @@ impl LeaderTask {
                 .store(self.now_ms(), Ordering::Relaxed);
             self.lead_by = None;
             self.serving = true;
+            self.notifier.notify();
             self.view.wakeups.elected.notify_one();
             self.wake_relay_if_needed();
             tracing::info!(

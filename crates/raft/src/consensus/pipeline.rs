@@ -42,7 +42,7 @@ use crate::consensus::commit_steps::CommitSteps;
 use crate::consensus::deferral::{Deferral, has_uncommitted_entries, last_of};
 use crate::consensus::link::{Link, PAUSED_CHECK_INTERVAL};
 use crate::consensus::types::{LogId, TypeConfig, cost};
-use crate::machine::{DatedTime, FollowerClock};
+use crate::machine::{BelievedTime, DatedTime, FollowerClock};
 use crate::transport::request_stream::{Answered, Lost, PendingAnswer};
 use crate::transport::sessions::PEER_BYTES;
 
@@ -229,7 +229,10 @@ where
         };
         self.link.heard(FollowerClock {
             wall_clock_ms: answered.wall_clock_ms,
-            believed_time_ms: response.believed_time_ms,
+            believed: BelievedTime {
+                time_ms: response.believed_time_ms,
+                term: response.believed_term,
+            },
             noted: DatedTime {
                 time_ms: response.noted_time_ms,
                 day_ms: response.noted_day_ms,

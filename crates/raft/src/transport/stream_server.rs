@@ -414,9 +414,11 @@ async fn put_append(
         Err(AppendError::HigherVote(vote)) => Verdict::HigherVote(codec::vote_to_wire(&vote)),
     };
     let noted = core.clock.noted_time();
+    let believed = core.clock.believed_time();
     Ok(wire::AppendResponse {
         result: Some(result),
-        believed_time_ms: core.clock.believed_time_ms(),
+        believed_time_ms: believed.time_ms,
+        believed_term: believed.term,
         noted_time_ms: noted.time_ms,
         noted_day_ms: noted.day_ms,
     })

@@ -282,6 +282,7 @@ fn accepted(_: &wire::PeerRequest) -> Option<Answer> {
     Some(Answer::Append(wire::AppendResponse {
         result: Some(wire::append_response::Result::Success(wire::Accepted {})),
         believed_time_ms: 0,
+        believed_term: 0,
         noted_time_ms: 0,
         noted_day_ms: 0,
     }))
@@ -553,6 +554,7 @@ fn writes_what_the_first_version_wrote() {
                 answer: Some(Answer::Append(wire::AppendResponse {
                     result: Some(wire::append_response::Result::Success(wire::Accepted {})),
                     believed_time_ms: 9,
+                    believed_term: 0,
                     noted_time_ms: 0,
                     noted_day_ms: 0,
                 })),

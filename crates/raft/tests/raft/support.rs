@@ -9,9 +9,9 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use hikyaku_proto::node as wire;
 use hikyaku_raft::{
-    DatedTime, FollowerClock, Group, GroupClock, GroupSpec, Identity, LiveRun, Machine,
-    MachineError, Net, NodeCalls, OpenGroupError, Peers, ProposeError, RaftConfig, RaftNode,
-    WallClock,
+    BelievedTime, DatedTime, FollowerClock, Group, GroupClock, GroupSpec, Identity, LiveRun,
+    Machine, MachineError, Net, NodeCalls, OpenGroupError, Peers, ProposeError, RaftConfig,
+    RaftNode, WallClock,
 };
 use hikyaku_storage::{CrashKind, Log, LogConfig, SimDisk, Work};
 use hikyaku_test_node::{LinkState, NoBootstrap, Wires, address};
@@ -25,8 +25,8 @@ impl GroupClock for NoClock {
         DatedTime::default()
     }
     fn heard_leader(&self, _term: u64, _time: DatedTime) {}
-    fn believed_time_ms(&self) -> u64 {
-        0
+    fn believed_time(&self) -> BelievedTime {
+        BelievedTime::default()
     }
     fn noted_time(&self) -> DatedTime {
         DatedTime::default()

@@ -81,6 +81,42 @@ fn a_new_leader_waits_for_estimates_from_after_the_pause() {
     assert_eq!(clock.now_ms(), Some(now_ms));
 }
 
+/// The pause uses up the grace for late messages, so only the lag from before the pause may count.
+#[test]
+fn a_heartbeat_from_before_the_pause_does_not_set_a_follower_of_its_term_back() {
+    let (hands, clock) = clock_at(START_MS);
+    clock.heard_leader(1, undated(START_MS));
+    hands.pass(200);
+    clock.heard_leader(1, undated(START_MS + 100));
+
+    hands.pass(PAUSE_MS);
+    clock.heard_leader(1, undated(START_MS + 200));
+
+    assert!(clock.now_ms() >= Some(START_MS + PAUSE_MS));
+}
+
+/// The leader of term 2 may have skipped the pause, or its message may be from before the pause. The followers see the
+/// same in both cases, so they choose the time at which no timer of term 2 ends early.
+#[test]
+fn a_failover_does_not_count_a_pause_that_the_previous_leader_may_have_skipped() {
+    let (other_hands, other) = clock_at(START_MS);
+    let (hands, clock) = clock_at(START_MS);
+    for (hands, clock) in [(&hands, &clock), (&other_hands, &other)] {
+        clock.heard_leader(1, undated(START_MS));
+        hands.pass(PAUSE_MS);
+        clock.heard_leader(2, undated(START_MS));
+    }
+
+    let response = FollowerClock {
+        believed: other.believed_time(),
+        ..follower(other_hands.wall_ms(), 0)
+    };
+    clock.heard_follower(2, response);
+    clock.lead(applied(START_MS));
+
+    assert_eq!(clock.now_ms(), Some(START_MS + AHEAD_US / 1_000));
+}
+
 #[test]
 fn a_late_response_from_an_earlier_election_delays_no_failover() {
     let (hands, clock) = clock_at(START_MS);

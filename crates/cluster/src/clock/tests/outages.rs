@@ -50,7 +50,7 @@ fn the_next_leader_holds_an_outage_that_is_not_logged_yet() {
     }
     let response = FollowerClock {
         noted: third.noted_time(),
-        ..follower(wall_ms, third.believed_time_ms())
+        ..follower(wall_ms, third.believed_time().time_ms)
     };
     second.heard_follower(3, response);
     second.lead(stopped());

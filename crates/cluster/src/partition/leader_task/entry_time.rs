@@ -27,6 +27,7 @@ impl LeaderTask {
             applied,
             held: logged.held,
             level: logged.level.max(self.view.catalogue.formats()),
+            term: self.term,
         });
     }
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::machine::{DatedTime, FollowerClock, GroupClock};
+use crate::machine::{BelievedTime, DatedTime, FollowerClock, GroupClock};
 use crate::transport::clocks::WallClock;
 
 /// Clocks that stand still.
@@ -19,8 +19,8 @@ impl GroupClock for Still {
         DatedTime::default()
     }
     fn heard_leader(&self, _term: u64, _time: DatedTime) {}
-    fn believed_time_ms(&self) -> u64 {
-        0
+    fn believed_time(&self) -> BelievedTime {
+        BelievedTime::default()
     }
     fn noted_time(&self) -> DatedTime {
         DatedTime::default()
