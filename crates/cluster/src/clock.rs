@@ -7,7 +7,7 @@
 //! failover can therefore delay log time by the latency between nodes. A new leader starts from its own
 //! estimate and those of its followers. Where they differ by more than
 //! [`point::AGREED_US`], it takes the lower median, so that no single machine's clock moves log time ahead.
-//! Neither can an estimate from before the previous failover.
+//! An estimate from an earlier term counts as no later than the best estimate from the latest term.
 //!
 //! After a stop of the whole cluster no node has heard a log time. It then goes on from what the replicas
 //! noted in their volumes (see `node/log_time_notes.rs`), or from the last applied entry. `outage` decides
